@@ -81,7 +81,8 @@ pub(crate) const HELP: Help = Help {
                 ("--users N", "Concurrent users [default: 50]"),
                 ("--run-time TIME", "Duration [default: 30s]"),
                 ("--strategy NAME", "Seat protection"),
-                ("--events N", "Number of events"),
+                ("--strategies LIST", "Compare the cost of several"),
+                ("--rate N", "Buyers per second, in place of --users"),
                 CAPACITY_FLAG,
                 ("--double-clicks PCT", "Percentage of buyers who click twice"),
                 ("--script FILE", "TOML file with stages and thresholds"),
@@ -113,7 +114,7 @@ pub(crate) const HELP: Help = Help {
             "Load",
             "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations \
              --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm --double-clicks \
-             --rps --min-iteration-duration",
+             --rate --quantity --rps --min-iteration-duration",
         ),
         ("Strategies", "--strategy --strategies --charge-strategy --payment-key --widen-ms"),
         ("Script", "--init --script --env --config --include-system-env-vars --no-setup --no-teardown"),
@@ -150,7 +151,7 @@ const GOOSE_TEXTS: [(&str, &str); 12] = [
     (
         "threshold",
         "Exit with 4 if this rule fails: 'oversold==0', 'ticket_p99<500' (ms), 'error-rate<1' (%). An \
-         untested rule fails only with --strict. Repeatable; adds to the script's rules",
+         untested rule exits with 2. Repeatable; adds to the script's rules",
     ),
     (
         "co_mitigation",

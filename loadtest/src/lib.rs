@@ -13,8 +13,8 @@
 //! | `commands` | runs [`compare`], [`race`], [`run`], [`sale`] and [`throughput`] |
 //! | [`report`] | renders results: tables, charts, and HTML, Markdown and JSON files |
 //! | `explain` | puts the judge's verdict into words |
-//! | `plan` | turns the flags into an experiment's sides, or a sale's schedule |
 //! | `send` | sends the buyers through goose |
+//! | `plan` | turns the flags into an experiment's sides, or a sale's schedule |
 //! | `measurements` | holds a run's counts and timings, and measures its thresholds |
 //! | [`target`] | starts the shop under test, or connects to it |
 //! | [`cli`] | parses the flags |

@@ -2,14 +2,15 @@
 //! to this program.
 //!
 //! A temporary shop uses free ports and its own data. It is killed when its [`Target`] is dropped, or when
-//! this program exits for any reason. After `kill -9`, its temporary folder remains.
+//! this program exits for any reason. After `kill -9`, its temporary folder remains. Its PostgreSQL
+//! databases remain unless the run ends with [`Target::close`].
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Once;
 
 use anyhow::Context as _;
-use buyers::{RunId, Shop, Tether};
+use buyers::{RunId, Shop, Tether, Verdict};
 use kit_output::errln;
 use kit_text::postgres_url::per_service_url;
 use service_kit::input::{browser_url, with_scheme, without_password};
@@ -50,6 +51,9 @@ const INHERITED_PREFIXES: [&str; 10] = [
 /// project, so we print them.
 const INHERITED_SERVERS: [&str; 4] = ["REDIS_URL", "ETCD_URLS", "CONSUL_URL", "OTEL_EXPORTER_OTLP_ENDPOINT"];
 
+/// The services that have a database.
+const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
+
 /// The shop under test.
 #[derive(Debug)]
 pub struct Target {
@@ -69,8 +73,25 @@ struct TemporaryShop {
     process: Child,
     /// Kills the process when it is dropped, or when this program exits.
     _tether: Tether,
-    /// Declared last, so that it is dropped after the tether.
+    /// Declared later, so that it is dropped after the tether.
     _data_dir: TempDir,
+    databases: Databases,
+}
+
+/// A temporary shop's PostgreSQL databases. Dropping this names those that remain.
+#[derive(Debug)]
+struct Databases {
+    /// The URL of each one.
+    urls: Vec<String>,
+}
+
+impl Drop for Databases {
+    fn drop(&mut self) {
+        if !self.urls.is_empty() {
+            let urls: String = self.urls.iter().map(|url| format!("\n  {}", without_password(url))).collect();
+            errln!("these databases were kept, so that you can inspect them:{urls}");
+        }
+    }
 }
 
 impl Target {
@@ -90,9 +111,9 @@ impl Target {
         anyhow::ensure!(
             program.exists(),
             "this measurement starts the program `last-ticket`, and {} does not exist. Build it with \
-             `{}`, or name a running shop with --target",
+             `{} --bin last-ticket`, or name a running shop with --target",
             program.display(),
-            build_command(service_kit::profile::NAME)
+            service_kit::profile::cargo("build")
         );
         Self::start(args, &program).await
     }
@@ -123,6 +144,9 @@ impl Target {
         let servers = server_variables(args)?;
         announce_inherited_servers(&servers);
         let advice = advice_on_flags(&servers);
+        let database_url = servers.iter().filter(|(name, _)| *name == "DATABASE_URL");
+        let urls =
+            database_url.flat_map(|(_, url)| SERVICES.map(|service| per_service_url(url, service))).collect();
         // Tell the shop which variables stand for our flags, so that its errors do not blame the environment.
         let variables_from_flags: Vec<_> =
             servers.iter().map(|(name, _)| *name).chain(["LOCK_PASS_ON_MS"]).collect();
@@ -145,8 +169,24 @@ impl Target {
             }
         };
 
-        let temporary = TemporaryShop { process, _tether: tether, _data_dir: data_dir };
+        let temporary =
+            TemporaryShop { process, _tether: tether, _data_dir: data_dir, databases: Databases { urls } };
         Self::connect(args, &url, describe_temporary_shop(args), Some(temporary))
+    }
+
+    /// Stops a temporary shop, and drops its databases unless the run has failed.
+    pub(crate) async fn close(self, verdict: Verdict) {
+        let Some(TemporaryShop { mut process, mut databases, .. }) = self.temporary else { return };
+        // A shop that still runs would log the loss of its databases.
+        let _ = process.kill().await;
+        while !verdict.is_problem()
+            && let Some(url) = databases.urls.last()
+        {
+            if let Err(error) = service_db::drop_postgres_database(url).await {
+                return errln!("cannot drop a database: {error:#}");
+            }
+            databases.urls.pop();
+        }
     }
 
     /// Whether the shop was started for this measurement.
@@ -186,15 +226,6 @@ impl Target {
         let has_token = authorization.is_some();
         let shop = Shop::new(url)?.authorized(authorization);
         Ok(Self { shop, name, temporary, has_token })
-    }
-}
-
-/// Returns the command that builds `last-ticket` into the folder of a `loadtest` with this profile.
-fn build_command(profile: &str) -> String {
-    match profile {
-        "debug" => "cargo build --bin last-ticket".to_owned(),
-        "release" => "cargo build --bin last-ticket --release".to_owned(),
-        other => format!("cargo build --bin last-ticket --profile {other}"),
     }
 }
 

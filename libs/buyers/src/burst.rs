@@ -125,7 +125,7 @@ impl Burst {
     }
 
     /// Calls `visit` with the requests of each buyer, in the order in which they were sent.
-    pub(crate) fn for_each_buyer<'a>(&'a self, visit: impl FnMut(&[Request<'a>])) {
+    pub fn for_each_buyer<'a>(&'a self, visit: impl FnMut(&[Request<'a>])) {
         let mut requests: Vec<_> = self.requests().collect();
         requests.sort_unstable_by(|a, b| a.index.cmp(&b.index).then(a.sent_ms.total_cmp(&b.sent_ms)));
         requests.chunk_by(|a, b| a.index == b.index).for_each(visit);

@@ -2,7 +2,9 @@
 
 use reqwest::RequestBuilder;
 use ticketing_types::checkout::BuyTickets;
-use ticketing_types::{Buyer, Card, Cart, ChargeStrategy, FaultSpec, PaymentKey, Strategy, header};
+use ticketing_types::{
+    Buyer, Card, Cart, ChargeStrategy, FaultSpec, Line, PaymentKey, Quantity, Strategy, header,
+};
 
 /// One buyer's purchase request, with the strategies that the services should use for it.
 #[derive(Debug, Clone, PartialEq)]
@@ -32,6 +34,13 @@ pub struct Order {
 impl Order {
     /// The route that accepts orders.
     pub const PATH: &'static str = "/v1/purchases";
+
+    /// Returns this order of one event, for another number of seats.
+    #[must_use]
+    pub fn for_seats(self, quantity: Quantity) -> Self {
+        let line = Line { quantity, ..self.items.lines()[0].clone() };
+        Self { items: Cart::try_from(vec![line]).expect("one line"), ..self }
+    }
 
     /// Adds body and headers to a `POST` to [`Order::PATH`].
     pub fn apply(&self, mut request: RequestBuilder) -> RequestBuilder {

@@ -78,7 +78,7 @@ pub struct Plan {
     pub events: u32,
     /// Seats of each event.
     pub capacity: u32,
-    /// Buyers of the burst; each wants one ticket.
+    /// Buyers of the burst; each wants one ticket. 0 for a steady sale, which has no fixed number.
     pub buyers: u32,
     /// How many times each of these buyers sends its purchase at the same moment: 2 is a double click.
     pub clicks: u32,

@@ -101,6 +101,9 @@ pub struct RoundReport {
     pub reason: String,
     #[serde(skip)]
     pub protections: Protections,
+    /// The tickets beyond the first of each purchase.
+    #[serde(skip)]
+    pub further_seats: i64,
 }
 
 impl RoundReport {
@@ -123,7 +126,7 @@ impl RoundReport {
     pub fn completed_later(&self) -> i64 {
         // `with_ticket` counts each buyer once. Each extra charge may stand for a buyer's second ticket.
         let known_tickets = self.account.with_ticket.cast_signed() + self.double_charged;
-        (self.sold - known_tickets).clamp(0, self.unserved)
+        (self.sold - self.further_seats - known_tickets).clamp(0, self.unserved)
     }
 }
 

@@ -67,6 +67,16 @@ pub enum ShopError {
     AnotherServer { base: String, status: u16 },
 }
 
+impl ShopError {
+    /// Returns why the shop cannot run a strategy. Passes on other errors, which end the run.
+    pub fn into_skip_reason(self) -> Result<String, Self> {
+        match self {
+            Self::StrategyUnavailable { detail } => Ok(detail),
+            error => Err(error),
+        }
+    }
+}
+
 /// A client for one shop. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Shop {

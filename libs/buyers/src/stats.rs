@@ -1,4 +1,4 @@
-//! Summary statistics. Percentiles and medians use the nearest-rank method, without interpolation.
+//! Summary statistics. Percentiles use the nearest-rank method, without interpolation.
 
 use serde::{Deserialize, Serialize};
 use ticketing_types::milliseconds::{rounded, rounded_or_null};
@@ -69,9 +69,12 @@ pub fn mean(values: &[f64]) -> Option<f64> {
     Some(values.iter().sum::<f64>() / values.len() as f64)
 }
 
-/// Returns the middle value, or the lower of the two middle ones; 0 if there are no values.
+/// Returns the middle value, or the mean of the two middle ones. It is 0 if there are no values.
 pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
-    Percentiles::of(values).p50
+    let mut values = Vec::from_iter(values);
+    values.sort_by(f64::total_cmp);
+    let Some(last) = values.len().checked_sub(1) else { return 0.0 };
+    f64::midpoint(values[last / 2], values[values.len() / 2])
 }
 
 #[cfg(test)]
@@ -85,6 +88,7 @@ mod tests {
         assert_eq!(Percentiles::of([7.0]).p99, 7.0);
         assert_eq!(Percentiles::of([]), Percentiles::default());
         assert_eq!(median([3.0, 1.0, 2.0]), 2.0);
+        assert_eq!(median([980.0, 783.0]), 881.5);
     }
 
     #[test]

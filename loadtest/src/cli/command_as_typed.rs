@@ -66,6 +66,11 @@ impl CommandLine {
         Self { subcommand, flags: Vec::new(), report_folder: PathBuf::new() }
     }
 
+    /// Returns another subcommand, for the same shop.
+    pub(crate) fn for_subcommand(self, subcommand: &'static str) -> Self {
+        Self { subcommand, ..self.for_same_shop() }
+    }
+
     /// Whether the flag is present. Flags are identified by their long name, without the leading `--`.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.flags.iter().any(|(flag, _)| flag == name)

@@ -13,7 +13,9 @@ pub struct Given {
     pub events: bool,
     /// `--capacity`
     pub capacity: bool,
-    /// `--strategies`, which only `compare` has
+    /// `--strategy`, if it is on the command line. `--strategies` overrides its variable.
+    pub strategy: bool,
+    /// `--strategies`
     pub strategies: bool,
 }
 
@@ -27,6 +29,8 @@ impl clap::FromArgMatches for Given {
         Ok(Self {
             events: is_given("events"),
             capacity: is_given("capacity"),
+            strategy: is_given("strategy")
+                && matches.value_source("strategy") == Some(ValueSource::CommandLine),
             strategies: is_given("strategies"),
         })
     }

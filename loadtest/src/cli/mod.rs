@@ -1,6 +1,7 @@
 //! The command line of `loadtest`. Each subcommand's flags have their own module, except those of `run`,
 //! which `goose-k6` defines.
 
+mod carts;
 mod command_as_typed;
 mod compare;
 mod flag_or_default;
@@ -14,6 +15,7 @@ mod unused_flags;
 use clap::{Parser, Subcommand};
 use goose_k6::RunArgs;
 
+pub use self::carts::Carts;
 pub(crate) use self::command_as_typed::CommandLine;
 pub use self::command_as_typed::Typed;
 pub use self::compare::CompareArgs;

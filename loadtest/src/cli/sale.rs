@@ -6,6 +6,7 @@ use clap::{CommandFactory as _, Parser};
 use goose::config::GooseConfiguration;
 use ticketing_types::{ChargeStrategy, Strategy};
 
+use super::Carts;
 use super::command_as_typed::{CommandLine, Typed};
 use super::flag_or_default::Given;
 use super::parse;
@@ -19,10 +20,10 @@ Examples:
   loadtest sale --quick --charge-strategy none
   loadtest sale --script loadtest/scripts/steady.toml --strict
   loadtest sale --users 200 --increase-rate 20 --run-time 1m
+  loadtest sale --strategies atomic,raft --rate 100 --events 1 --seats 500
 
-A sale is a closed-loop test: each user waits for its response, so percentiles understate a stall \
-(coordinated omission). Catch stalls with --threshold 'ticket_max<2s'. For an open loop, run \
-loadtest/scripts/arrival-rate.js.
+Without --rate, a sale is a closed-loop test: each user waits for its response, so percentiles understate a stall \
+(coordinated omission). Catch stalls with --threshold 'ticket_max<2s'.
 
 The flags from \"Load test\" onwards are goose's: see https://book.goose.rs. Controllers listen only with \
 --telnet-port, --telnet-host, --websocket or --no-autostart. Also supported: --dashboard-host, \
@@ -63,6 +64,27 @@ pub struct SaleArgs {
         help = Strategy::help("Protection against overselling")
     )]
     pub strategy: Strategy,
+
+    /// Run the same sale with each of these strategies, and compare their damage and latency.
+    /// Comma-separated, or `all`. The charge strategy is then `unique` by default
+    // These variables have a prefix, because `compare` has the plain names.
+    #[arg(long, env = "LOADTEST_SALE_STRATEGIES", value_parser = parse::strategies, value_name = "LIST")]
+    pub strategies: Option<std::vec::Vec<Strategy>>,
+
+    /// Rounds for each of --strategies (1 to 100) [default: 3]
+    #[arg(long, env = "LOADTEST_SALE_ROUNDS", value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub rounds: Option<u32>,
+
+    /// Buyers per second, who arrive at random however slow the shop is (1 to 10000). Without --run-time, the
+    /// sale ends a second after they want more seats than there are
+    #[arg(long, env = "LOADTEST_SALE_RATE", value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub rate: Option<u32>,
+
+    /// Seats per purchase: a number, or a range such as 1-4 [default: 1]
+    #[arg(long, env = "LOADTEST_SALE_QUANTITY", value_name = "SEATS")]
+    pub quantity: Option<Carts>,
 
     /// The protection against double charges
     #[arg(

@@ -17,8 +17,8 @@ pub struct ShopArgs {
     #[command(flatten)]
     pub presenter: PresenterArgs,
 
-    /// PostgreSQL server for the temporary shop: postgres://USER@HOST:PORT. Its databases are kept [default:
-    /// SQLite]
+    /// PostgreSQL server for the temporary shop: postgres://USER@HOST:PORT. Its databases are dropped, unless
+    /// the run fails [default: SQLite]
     #[arg(long, env = "LOADTEST_DATABASE_URL", hide_env_values = true, value_name = "URL")]
     pub database_url: Option<String>,
 

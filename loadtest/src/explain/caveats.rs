@@ -34,6 +34,8 @@ pub(crate) struct Caveats {
     pub(crate) charged_by_retries: Vec<(String, i64)>,
     /// What the run did not test, such as [`LAST_SEAT`].
     pub(crate) untested: Vec<String>,
+    /// Says that the load generator sent its buyers too late.
+    pub(crate) lateness: Option<String>,
     pub(crate) is_debug_build: bool,
     /// Whether the run itself delays each sale with `--widen-ms`.
     pub(crate) has_injected_delay: bool,
@@ -106,6 +108,9 @@ impl Caveats {
     /// Returns the warnings to read before trusting the counts. An undisturbed run has none.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let mut warnings = self.surroundings.describe();
+        warnings.extend(self.lateness.iter().map(|why| {
+            format!("The times are unreliable, because {why}. Lower --rate, or close other programs.")
+        }));
         if self.buyers.not_served() > 0 {
             warnings.push(self.describe_unserved());
         }
@@ -264,7 +269,7 @@ impl Cause {
         match self {
             Self::Busy => "the shop was too busy".to_owned(),
             Self::Unfinished => "their purchase was still in progress".to_owned(),
-            Self::NoQuorum => "the lock cluster did not reach a quorum in time".to_owned(),
+            Self::NoQuorum => "the shop did not reach a lock quorum in time".to_owned(),
             Self::Timeout => "their request timed out".to_owned(),
             Self::NoResponse => "the shop did not respond".to_owned(),
             Self::Other(label) => format!("the shop returned \"{}\"", label.escape_debug()),

@@ -33,7 +33,10 @@ impl Conclusion {
         let has_damage =
             run.checks.iter().any(|check| check.kind == Kind::Audit && check.verdict == Verdict::Damage);
         if run.exit_status == EXIT_THRESHOLD && !has_damage {
-            explanation.happened += " But the run missed a threshold.";
+            let is_missed = |check: &Check| check.kind == Kind::Threshold && check.verdict == Verdict::Fail;
+            let has_missed = run.checks.iter().any(is_missed);
+            explanation.happened +=
+                if has_missed { " But the run missed a threshold." } else { " But the script failed." };
         }
         let reason = reason_with_gaps(&run, caveats);
         let conclusion = Self::new(run.verdict, Some(run.exit_status), reason, run.checks);

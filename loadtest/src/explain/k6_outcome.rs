@@ -4,7 +4,7 @@
 //! statuses, so [`conclude`] only describes its result.
 
 use buyers::Verdict;
-use buyers::judge::{Check, Kind, Metric, Reading, Threshold};
+use buyers::judge::{Check, Kind, Metric, Reading, Run, Threshold};
 use goose_k6::{Exit, Outcome};
 use kit_output::errln;
 use ticketing_types::plural;
@@ -33,7 +33,7 @@ pub(crate) fn thresholds(outcome: &Outcome) -> Vec<Threshold> {
             (true, Some(_)) => Reading::Met,
         };
         let name = result.rule.split([':', '{']).next().unwrap_or_default();
-        let metric = if LATENCIES.contains(&name) { Metric::ScriptLatency } else { Metric::Script };
+        let metric = if LATENCIES.contains(&name) { Metric::Other } else { Metric::Script };
         thresholds.push(threshold(&result.rule, metric, reading, &result.observed, result.value));
     }
 
@@ -59,7 +59,7 @@ pub(crate) fn thresholds(outcome: &Outcome) -> Vec<Threshold> {
 pub(crate) fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     let mut checks = unfinished_parts(outcome);
     let problems: String = checks.iter().map(|problem| format!("{}. ", problem.observed)).collect();
-    checks.extend(thresholds(outcome).into_iter().map(|threshold| threshold.judge(None, false)));
+    checks.extend(thresholds(outcome).into_iter().map(|threshold| threshold.judge(None, &Run::default())));
     if let Some(failure) = &outcome.failure
         && !matches!(failure.exit, Exit::Thresholds | Exit::MarkedFailed)
     {

@@ -20,14 +20,16 @@ const SUGGESTED_DOUBLE_CLICKS: u32 = 20;
 
 /// The flags that a suggested sale keeps, besides those that select the shop. Flags for reports and logs are
 /// dropped, so that this sale's files are not overwritten.
-const SALE_FLAGS: [&str; 19] = [
+const SALE_FLAGS: [&str; 21] = [
     "quick",
     "script",
     "strategy",
     "charge-strategy",
     "events",
     "capacity",
+    "quantity",
     "double-clicks",
+    "rate",
     "users",
     "increase-rate",
     "increase-time",
@@ -43,7 +45,7 @@ const SALE_FLAGS: [&str; 19] = [
 ];
 
 const WHY_OVERSOLD: &str = "Two purchases read the same number of free seats, and both wrote that number \
-    minus one. So two tickets took only one seat.";
+    minus their own. So the second write undid the first.";
 const WHY_CHARGED_TWICE: &str = "Both clicks of a buyer found no earlier purchase, so both were charged.";
 
 /// A sale after its audit.

@@ -26,6 +26,8 @@ pub(crate) struct Comparison {
     pub profiles: Profiles,
     /// The machine that ran the load test.
     pub machine: Machine,
+    /// The shop and its database, such as "a new shop on SQLite".
+    pub shop: String,
     /// A prose description of the round settings and the shop.
     pub settings: String,
     /// Faults and outages on the shop that the experiments did not cause.

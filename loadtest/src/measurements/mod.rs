@@ -5,6 +5,8 @@
 
 pub(crate) mod build_profiles;
 pub(crate) mod comparison;
+pub(crate) mod costs;
+pub(crate) mod lateness;
 pub(crate) mod stats;
 pub(crate) mod surroundings;
 pub(crate) mod threshold;

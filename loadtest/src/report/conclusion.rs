@@ -115,8 +115,12 @@ impl Conclusion {
         self.html(None, |_| true)
     }
 
-    /// Renders the result and the selected checks as an HTML fragment.
-    pub(crate) fn html(&self, note: Option<&str>, is_selected: fn(&Check) -> bool) -> String {
+    /// Like [`Self::html_of_all`], for a page with its own table: it shows only audits that prevent a pass.
+    pub(crate) fn html_of_problems(&self, note: Option<&str>) -> String {
+        self.html(note, |check| check.kind != Kind::Audit || check.verdict.is_problem())
+    }
+
+    fn html(&self, note: Option<&str>, is_selected: fn(&Check) -> bool) -> String {
         let checks = self.checks.iter().filter(|check| is_selected(check)).collect();
         Banner { conclusion: self, note, checks }.to_string()
     }

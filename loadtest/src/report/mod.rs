@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `goose_files` | writes the files that goose's options request, such as `--report-file` |
 //! | `comparison` | renders the tables, `report.json` and `report.html` of `loadtest compare` |
+//! | `costs` | renders the table of `loadtest sale --strategies` |
 //! | `single_run` | renders a sale or k6 script as HTML and Markdown |
 //! | `scoreboard` | builds the headline numbers at the top of both HTML reports |
 //! | `charts` | draws the charts in both HTML reports |
@@ -19,6 +20,7 @@ mod charts;
 mod colors;
 mod comparison;
 mod conclusion;
+mod costs;
 pub(crate) mod goose_files;
 mod host_path;
 pub(crate) mod last_complete;
@@ -29,7 +31,7 @@ mod style;
 pub(crate) mod wrap;
 
 pub(crate) use self::colors::Colors;
-pub(crate) use self::comparison::details::{experiment, table};
+pub(crate) use self::comparison::details::{cost_note, experiment, table};
 pub(crate) use self::comparison::summary::summary;
 pub(crate) use self::comparison::{contents, files, terminal_summary};
 pub(crate) use self::host_path::host_path;

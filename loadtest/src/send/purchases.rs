@@ -51,14 +51,15 @@ impl Purchases {
         Self { add_record: Burst::add_briefly, ..self }
     }
 
-    /// Sends an order once, and records the response.
+    /// Sends an order once, and records the response. Its latency and timeout count from `planned`, if given.
     pub(crate) async fn send(
         &self,
         user: &mut GooseUser,
         order: &Order,
         attempt: u32,
+        planned: Option<Instant>,
     ) -> Result<PurchaseResponse, Box<TransactionError>> {
-        let request = self.send_and_record(user, order, attempt).await?;
+        let request = self.send_and_record(user, order, attempt, planned).await?;
         report_to_goose(user, request).await
     }
 
@@ -67,12 +68,13 @@ impl Purchases {
         &self,
         user: &mut GooseUser,
         order: &Order,
+        planned: Option<Instant>,
     ) -> Result<[PurchaseResponse; 2], Box<TransactionError>> {
         // A goose user sends one request at a time, so a clone sends the second.
         let mut second_user = user.clone();
         let (first, second) = tokio::join!(
-            self.send_and_record(user, order, 0),
-            self.send_and_record(&mut second_user, order, 1)
+            self.send_and_record(user, order, 0, planned),
+            self.send_and_record(&mut second_user, order, 1, planned)
         );
         let first = report_to_goose(user, first?).await?;
         let second = report_to_goose(user, second?).await?;
@@ -85,16 +87,18 @@ impl Purchases {
         user: &mut GooseUser,
         order: &Order,
         attempt: u32,
+        planned: Option<Instant>,
     ) -> Result<UncountedRequest, Box<TransactionError>> {
         // goose's own client would follow redirects and use the proxy environment variables.
         user.client = self.shop.http().clone();
+        let timeout = self.timeout.saturating_sub(planned.map(|at| at.elapsed()).unwrap_or_default());
         let request = GooseRequest::builder()
             .method(GooseMethod::Post)
             .path(Order::PATH)
-            .set_request_builder(self.shop.purchase(order, self.timeout))
+            .set_request_builder(self.shop.purchase(order, timeout))
             .build();
 
-        let mut sent_at = Instant::now();
+        let mut sent_at = planned.unwrap_or_else(Instant::now);
         let time_origin = self.start_clock(sent_at);
         let GooseResponse { request: metric, response, .. } = send_uncounted(user, request).await?;
         if user.throttle.is_some() {

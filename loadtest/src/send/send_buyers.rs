@@ -23,7 +23,7 @@ use super::purchases::Purchases;
 use super::runner;
 
 /// The time for all users to start their timers, so that the first buyers are not late.
-const HEAD_START: Duration = Duration::from_millis(100);
+pub(super) const HEAD_START: Duration = Duration::from_millis(100);
 
 /// The requests of one round.
 pub(crate) struct Sent {
@@ -147,7 +147,7 @@ impl Crowd {
         let started_at = Instant::now();
         let mut attempt = 0;
         let last_answer = loop {
-            let answer = self.purchases.send(user, order, attempt).await?;
+            let answer = self.purchases.send(user, order, attempt, None).await?;
             let time_left = self.retry_for.saturating_sub(started_at.elapsed());
             match answer.retry_pause_within(time_left) {
                 Some(pause) => tokio::time::sleep(pause).await,

@@ -35,6 +35,10 @@ words! {
          number.",
         "La venta protegida debía terminar con exactamente 10 asientos ocupados, y la tabla muestra otro \
          número.";
+    NO_PASS:
+        "The protected sale did not pass its checks. On a busy computer, a purchase can time out.",
+        "La venta protegida no superó sus comprobaciones. En una computadora ocupada, una compra puede \
+         agotar su tiempo.";
     LOCK_FAILED:
         "The lock did not prevent the race: the last row has too many tickets. Either the lock expired \
          while its holder was stalled, or it is broken.",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use buyers::stats::median;
-use buyers::{Plan, RoundReport};
+use buyers::{Plan, RoundReport, Verdict};
 use exercises::{layout, tr};
 use futures::future::join_all;
 use service_kit::{CallError, Peer, http_client};
@@ -178,7 +178,7 @@ async fn compare_with_lock(
     // Use the lock without fencing, because the database's check would hide a broken lock.
     let mut locked_round = harness.run_round(Strategy::RaftUnfenced).await?;
     for _ in 1..LOCKED_ROUNDS {
-        if locked_round.sold != ROUND_SEATS {
+        if locked_round.sold != ROUND_SEATS || locked_round.verdict != Verdict::Pass {
             break;
         }
         locked_round = harness.run_round(Strategy::RaftUnfenced).await?;
@@ -189,6 +189,8 @@ async fn compare_with_lock(
         Err(missed::LOCK_FAILED)
     } else if locked_round.sold != ROUND_SEATS {
         Err(missed::NOT_TEN)
+    } else if locked_round.verdict != Verdict::Pass {
+        Err(missed::NO_PASS)
     } else if racy_round.oversold > 0 {
         Ok(racy_round.sold)
     } else {

@@ -139,7 +139,7 @@ fn worst_result(evidence: &Evidence, id: &InvariantId) -> Option<Invariant> {
     results.into_iter().rev().max_by_key(|check| check.verdict)
 }
 
-/// A shop that sells nothing, or turns away all buyers beyond its seats, also oversells nothing.
+/// A shop that sells nothing, or turns away all of a burst's buyers beyond its seats, also oversells nothing.
 fn why_too_few_were_served(evidence: &Evidence) -> Option<&'static str> {
     let account = Account::of(&evidence.burst);
     let seats = u64::from(evidence.plan.capacity) * u64::from(evidence.plan.events);
@@ -148,7 +148,10 @@ fn why_too_few_were_served(evidence: &Evidence) -> Option<&'static str> {
         Some("no buyer got a ticket or a final rejection, so nothing was tested")
     } else if account.with_ticket == 0 {
         Some("no buyer got a ticket, so nothing was tested")
-    } else if needs_sellout && account.sold_out == 0 && account.served() <= seats && seats < account.buyers()
+    } else if needs_sellout
+        && account.sold_out == 0
+        && account.served() <= seats
+        && seats < evidence.plan.buyers.into()
     {
         Some("too few buyers were served to oversell any seat")
     } else {

@@ -2,7 +2,8 @@
 //!
 //! A shop with spare seats cannot oversell, and sequential buyers need no lock. So buyers *compete* for an
 //! event's last seats only if, at some moment, purchases were in flight that fit into its free seats
-//! separately, but not together. Likewise, a double click counts only if its two requests overlap.
+//! separately, but not together, and one of them got its seats. Likewise, a double click counts only if
+//! its two requests overlap.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -62,25 +63,35 @@ fn contested_events(evidence: &Evidence) -> usize {
 
     let is_contested = |event: &&AuditedEvent| {
         let at_first = event.audit_before().map_or(event.after.capacity, |audit| audit.available);
-        let seats = at_first + event.increase(|audit| audit.returned);
-        moments.remove(&event.after.event_id).is_some_and(|moments| is_contested(moments, seats))
+        let returned = event.increase(|audit| audit.returned);
+        moments.remove(&event.after.event_id).is_some_and(|moments| is_contested(moments, at_first, returned))
     };
     evidence.events.iter().flatten().filter(is_contested).count()
 }
 
-fn is_contested(mut moments: Vec<Moment>, mut seats_left: i64) -> bool {
+/// Nothing records when cancellations `returned` their seats, so each returns when a sale first needs it.
+fn is_contested(mut moments: Vec<Moment>, mut seats_left: i64, mut returned: i64) -> bool {
     // On a tie, responses sort first, so that back-to-back requests do not overlap.
     moments.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms).then(a.is_start.cmp(&b.is_start)));
 
     // The seats that the purchases in flight want, by the size of their cart.
     let mut wanted = BTreeMap::<i64, i64>::new();
+    // Those of them that are being sold.
+    let mut selling = 0;
     moments.into_iter().any(|Moment { is_start, quantity, takes_seats, .. }| {
         let quantity = i64::from(quantity);
         *wanted.entry(quantity).or_default() += if is_start { quantity } else { -quantity };
-        if takes_seats && !is_start {
+        if takes_seats && is_start {
+            selling += quantity;
+            let needed = (selling - seats_left).clamp(0, returned);
+            returned -= needed;
+            seats_left += needed;
+        } else if takes_seats {
+            selling -= quantity;
             seats_left -= quantity;
         }
-        seats_left > 0 && wanted.range(..=seats_left).map(|(_, seats)| seats).sum::<i64>() > seats_left
+        let fitting = || wanted.range(..=seats_left).map(|(_, seats)| seats).sum::<i64>();
+        selling > 0 && seats_left > 0 && fitting() > seats_left
     })
 }
 
@@ -92,9 +103,12 @@ fn double_clicks(records: &[Record]) -> usize {
     let mut clicks: Vec<_> = records.iter().filter(could_be_charged).collect();
     clicks.sort_by(|a, b| a.index.cmp(&b.index).then(a.sent_ms.total_cmp(&b.sent_ms)));
 
+    // Two replays of a finished purchase risk nothing.
+    let overlap = |pair: &[&Record]| {
+        pair[1].sent_ms < pair[0].responded_ms() && !pair.iter().all(|click| click.answer.replayed)
+    };
     let is_double_click = |clicks: &&[&Record]| {
-        clicks.iter().any(|click| click.answer.is_completed())
-            && clicks.windows(2).any(|pair| pair[1].sent_ms < pair[0].responded_ms())
+        clicks.iter().any(|click| click.answer.is_completed()) && clicks.windows(2).any(overlap)
     };
     clicks.chunk_by(|a, b| a.index == b.index).filter(is_double_click).count()
 }

@@ -3,7 +3,9 @@
 //! The strategy protects the seats, and the charge strategy the money. The lock alone (`raft-unfenced`)
 //! guarantees them only while no holder loses its lock.
 
-use ticketing_types::audit::InvariantId::{I6, I9};
+use std::collections::HashSet;
+
+use ticketing_types::audit::InvariantId::{I1, I6, I9, I10};
 use ticketing_types::strategy::Oversells;
 use ticketing_types::{Card, ChargeStrategy, PaymentKey};
 
@@ -25,7 +27,9 @@ pub(super) enum Guarantee {
 pub(super) struct Guarantees {
     /// No seat is sold twice.
     pub(super) seats: Guarantee,
-    /// Each idempotency key has one purchase, and each purchase one payment.
+    /// The stock counter also keeps each seat that was released.
+    stock: Guarantee,
+    /// Each idempotency key has one purchase, which stays as it was acknowledged.
     purchases: Guarantee,
     /// Each payment also charges the card once.
     pub(super) charges: Guarantee,
@@ -33,12 +37,14 @@ pub(super) struct Guarantees {
 
 impl Guarantees {
     pub(super) fn of(evidence: &Evidence) -> Self {
-        let seats = match evidence.plan.strategy.properties().oversells {
+        let oversells = evidence.plan.strategy.properties().oversells;
+        let seats = match oversells {
             Oversells::Never => Guarantee::Full,
             Oversells::IfPaused => of_lock_alone(evidence, "inventory"),
             Oversells::OnOverlap | Oversells::IfTwoInstances | Oversells::IfKeyIsLost => Guarantee::None,
         };
-        let purchases = match evidence.charge_strategy() {
+        let is_release_unsafe = oversells == Oversells::IfPaused && may_have_lost_releases(evidence);
+        let payments = match evidence.charge_strategy() {
             ChargeStrategy::Raft | ChargeStrategy::Unique => Guarantee::Full,
             ChargeStrategy::RaftUnfenced => {
                 of_lock_alone(evidence, "checkout").min(of_lock_alone(evidence, "billing"))
@@ -46,13 +52,19 @@ impl Guarantees {
             ChargeStrategy::None | ChargeStrategy::Process => Guarantee::None,
         };
         let is_retry_safe = evidence.plan.payment_key() == PaymentKey::Stable || lock_is_enough(evidence);
-        Self { seats, purchases, charges: if is_retry_safe { purchases } else { Guarantee::None } }
+        Self {
+            seats,
+            stock: if is_release_unsafe { Guarantee::None } else { seats },
+            purchases: if has_repeats(evidence) { payments } else { Guarantee::Full },
+            charges: if is_retry_safe { payments } else { Guarantee::None },
+        }
     }
 
     pub(super) fn of_check(self, id: &CheckId) -> Guarantee {
         match (id, id.subject()) {
             (CheckId::OneAnswerPerKey, _) => self.purchases,
             (CheckId::Invariant(I6 | I9) | CheckId::Seen201, _) => self.seats.min(self.purchases),
+            (CheckId::Invariant(I1 | I10), _) => self.stock,
             (_, Subject::Seats) => self.seats,
             (_, Subject::Money) => self.charges,
             (_, Subject::Both) => self.seats.min(self.charges),
@@ -80,6 +92,21 @@ fn of_lock_alone(evidence: &Evidence, service: &str) -> Guarantee {
         None if evidence.faults.iter().any(|fault| fault.pauses_holders_in(service)) => Guarantee::None,
         None => Guarantee::UnlessLockWasLost,
     }
+}
+
+/// A release takes no lock (decision 0005), so without a check, a holder's write can overwrite it. The
+/// counter is then too low, never too high.
+fn may_have_lost_releases(evidence: &Evidence) -> bool {
+    evidence.increase(|audit| audit.returned + audit.purchases.declined + audit.purchases.other) > 0
+        && evidence.audits().all(|audit| audit.available + audit.held + audit.sold <= audit.capacity)
+}
+
+/// Whether a buyer or a service may have sent a request twice.
+fn has_repeats(evidence: &Evidence) -> bool {
+    let mut buyers = HashSet::new();
+    evidence.plan.storm.is_some()
+        || evidence.plan.fault.is_some()
+        || !evidence.burst.records.iter().all(|record| buyers.insert(record.index))
 }
 
 /// Whether the lock must prevent double charges even if each gateway call has a fresh idempotency key.

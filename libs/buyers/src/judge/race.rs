@@ -40,7 +40,10 @@ pub(super) fn check(evidence: &Evidence, contention: Contention, checks: &Checks
     let (id, subject, (verdict, detail)) = match &evidence.race {
         Race::LastSeat => (Id::Race, Seats, last_seat),
         Race::DoubleClick => (Id::Race, Money, double_click),
-        Race::Scripted if contention.double_clicks > 0 => (Id::Race, Both, double_click),
+        // A double click tests a strategy only through the charge strategy that it brings.
+        Race::Scripted if contention.double_clicks > 0 && evidence.plan.charge_strategy.is_none() => {
+            (Id::Race, Both, double_click)
+        }
         Race::Scripted => (Id::Race, Both, last_seat),
         // Buyers cannot observe these races. A round without a sale is unknown anyway.
         Race::LostUpdate => (Id::Race, Seats, says(Pass, "buyers have bought")),

@@ -92,12 +92,12 @@ fn problems(evidence: &Evidence, guarantees: Guarantees, checks: &mut Checks) ->
             (Outcome::Unknown, _) => Verdict::Unknown,
             (Outcome::Fail, _) if is_invalidated && retries::can_fail_check(id) => continue,
             (Outcome::Fail, Guarantee::Full) => Verdict::Fail,
+            // Server errors are a defect, not the race that the round shows.
+            (Outcome::Fail, _) if *id == InvariantId::I9.into() => Verdict::Unknown,
             (Outcome::Fail, Guarantee::UnlessLockWasLost) => {
                 needs_lock_counts = true;
                 Verdict::Unknown
             }
-            // Server errors are a defect, not the race that the round shows.
-            (Outcome::Fail, Guarantee::None) if *id == InvariantId::I9.into() => Verdict::Unknown,
             (Outcome::Fail, Guarantee::None) => Verdict::Damage,
         };
         // A held lock's session may have expired, so only a violated guarantee counts in that round.

@@ -18,6 +18,10 @@ pub const EXIT_THRESHOLD: u8 = 4;
 pub struct Run<'a> {
     /// The experiments, the runs of a script, or the one sale.
     pub parts: Vec<Part<'a>>,
+    /// Whether the parts are strategies that share their thresholds. One with expected damage may miss them.
+    pub shares_thresholds: bool,
+    /// Says that the load generator sent its buyers too late for their latencies to be trusted.
+    pub lateness: Option<String>,
     /// Whether every part must be tested (`--strict`).
     pub is_strict: bool,
     /// Whether Ctrl-C or a controller ended the sale early.
@@ -65,9 +69,7 @@ pub enum Metric {
     DoubleCharged,
     /// A figure that needs no race, such as a latency.
     Other,
-    /// A latency in a k6 script.
-    ScriptLatency,
-    /// Any other metric of a k6 script. Only the script knows whether it could have missed its limit.
+    /// A k6 script's metric, except a latency. Only the script knows whether it could have missed its limit.
     Script,
     /// Whether a k6 script marked itself as failed.
     ScriptEnd,
@@ -127,23 +129,25 @@ pub struct RunVerdict {
 }
 
 /// Judges a run.
-pub fn run(run: Run<'_>) -> RunVerdict {
+pub fn run(mut run: Run<'_>) -> RunVerdict {
     let mut checks = Vec::new();
-    let mut has_tested_anything = false;
-    for Part { name, summary, sides, thresholds } in run.parts {
+    let mut has_tested_a_protection = false;
+    let mut has_met_a_threshold = false;
+    for Part { name, summary, sides, thresholds } in std::mem::take(&mut run.parts) {
         let verdict = experiment(sides);
         // A sale's double clicks count, even if it had seats for all.
-        let mut rounds = sides.iter().filter(|_| sides.len() == 1).flat_map(|side| &side.rounds);
-        has_tested_anything |= rounds.any(|round| round.protections.charges == Pass)
-            || sides.iter().any(|side| side.verdict.is_tested());
+        let mut rounds = sides.iter().flat_map(|side| &side.rounds).map(|round| round.protections);
+        has_tested_a_protection |= rounds.any(|round| !round.has_raced && round.charges == Pass)
+            || sides.iter().any(|side| side.verdict.is_tested() || side.tested == Pass);
         for threshold in thresholds {
             let metric = threshold.metric;
-            let check = threshold.judge(sides.first(), run.was_stopped);
-            has_tested_anything |= check.verdict == Pass && metric != Metric::Script;
+            let check = threshold.judge(sides.first(), &run);
+            has_met_a_threshold |= check.verdict == Pass && metric != Metric::Script;
             checks.push(check);
         }
         checks.push(Check { kind: Kind::Audit, rule: name, verdict, observed: summary, value: None });
     }
+    checks.extend(run.lateness.map(|why| Check::end(Unknown, &why)));
     if run.was_stopped {
         checks.push(Check::end(Incomplete, "the sale was stopped early"));
     }
@@ -161,13 +165,15 @@ pub fn run(run: Run<'_>) -> RunVerdict {
         (Unknown, EXIT_NO_EVIDENCE, "There is not enough evidence for a verdict.")
     } else if parts.all(|part| part.verdict == Skipped) {
         (Incomplete, EXIT_INCOMPLETE, "The shop cannot run any part of this.")
-    } else if any_check_is(Fail) {
+    } else if find(Kind::Threshold, Fail).is_some() {
         (Fail, EXIT_THRESHOLD, "A threshold was missed.")
+    } else if any_check_is(Fail) {
+        (Fail, EXIT_THRESHOLD, "The script marked itself as failed.")
     } else if any_check_is(Incomplete) {
         (Incomplete, EXIT_INCOMPLETE, "The run did not finish.")
     } else if let Some(reason) = &untested_threshold {
         (Untested, EXIT_NO_EVIDENCE, reason.as_str())
-    } else if !has_tested_anything {
+    } else if !has_tested_a_protection && !has_met_a_threshold {
         (Untested, EXIT_NO_EVIDENCE, "The run tested nothing.")
     } else if run.is_strict && any_part_is(Untested) {
         (Untested, EXIT_NO_EVIDENCE, "--strict fails because the result is untested.")
@@ -175,17 +181,18 @@ pub fn run(run: Run<'_>) -> RunVerdict {
         (Pass, 0, "No guarantee was violated.")
     } else if any_part_is(Damage) {
         (Damage, 0, "Damage was expected.")
+    } else if has_tested_a_protection {
+        (Untested, 0, "Only one of the two protections was tested.")
     } else {
-        (Untested, 0, "A protection was not tested.")
+        (Untested, 0, "Only thresholds were tested.")
     };
     RunVerdict { verdict, exit_status, reason: reason.to_owned(), checks }
 }
 
 impl Threshold {
     /// Judges a threshold on the sale or script that `side` reports.
-    pub fn judge(self, side: Option<&SideReport>, was_stopped: bool) -> Check {
+    pub fn judge(self, side: Option<&SideReport>, run: &Run<'_>) -> Check {
         let Self { rule, metric, reading, observed, value, is_final } = self;
-        let is_of_script = matches!(metric, Metric::ScriptLatency | Metric::Script | Metric::ScriptEnd);
         let rounds = side.map_or(&[][..], |side| &side.rounds);
         let why_untested = metric.why_untested(rounds).filter(|_| value == Some(0.0));
 
@@ -193,12 +200,13 @@ impl Threshold {
             (Reading::Unmeasured, _) => (Unknown, observed),
             (Reading::NoSamples, _) => (Untested, observed),
             (Reading::Met, Some(why)) => (Untested, why.to_owned()),
-            _ if was_stopped && !is_final => {
+            _ if run.was_stopped && !is_final => {
                 (Incomplete, format!("it was {observed} when the sale was stopped"))
             }
             (Reading::Met, None) => (Pass, observed),
-            // One script serves all strategies, so it misses its limits where damage is expected.
-            (Reading::Missed, _) if is_of_script && side.is_some_and(|side| side.verdict == Damage) => {
+            (Reading::Missed, _)
+                if run.shares_thresholds && side.is_some_and(|side| side.verdict == Damage) =>
+            {
                 (Damage, observed)
             }
             (Reading::Missed, _) => (Fail, observed),

@@ -2,7 +2,7 @@
 //!
 //! A ticket, "sold out", a declined card and a per-buyer limit are normal outcomes. A purchase that fails for
 //! any other reason did not compete for a seat, so a clean audit says nothing about it. The script may have
-//! caused that itself, so it is no violation either.
+//! caused that itself, so it is not a violation either.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -25,7 +25,12 @@ pub(super) fn gaps(evidence: &Evidence) -> Vec<String> {
 
     let is_busy = |answer: &PurchaseResponse| matches!(answer.status, Some(429 | 503));
     let mut rejected = Vec::new();
+    let mut unanswered = 0;
     evidence.burst.for_each_buyer(|requests| {
+        // A lost response does not count if the buyer learned the outcome from a retry.
+        if !requests.iter().any(|request| request.answer.is_final()) {
+            unanswered += requests.iter().filter(|request| request.answer.is_silent()).count();
+        }
         let answers = requests.iter().map(|request| request.answer).filter(|answer| !answer.is_silent());
         rejected.extend(answers.clone().filter(|answer| !is_normal(answer) && !is_busy(answer)));
         // A busy shop counts only if it served no retry.
@@ -36,7 +41,6 @@ pub(super) fn gaps(evidence: &Evidence) -> Vec<String> {
     if !rejected.is_empty() {
         gaps.push(format!("{} of {sent} purchases were rejected: {}", rejected.len(), describe(&rejected)));
     }
-    let unanswered = answers().filter(|answer| answer.is_silent()).count();
     if unanswered > 0 {
         // Such a purchase may still have bought a ticket, so the checks below do not apply.
         gaps.push(format!("{unanswered} of {sent} purchases got no response"));

@@ -44,6 +44,11 @@ pub struct Rates {
     pub has_damage: bool,
 }
 
+impl Control {
+    /// For strategies that may race for seats or for money.
+    pub const ANY_DAMAGE: Self = Self { setting: "none", no_damage: "there was no damage", rates: None };
+}
+
 impl Rates {
     /// Whether at least half of the rates were missed. Fewer are tolerated, so that a slow machine still
     /// gets a result.
@@ -59,6 +64,9 @@ pub fn sides(sides: Vec<Side>, control: Option<Control>) -> Vec<SideReport> {
         match (control.rates, tested) {
             (Some(rates), _) if rates.are_too_few() => Some((Unknown, "too few rates were measured".into())),
             (Some(Rates { has_damage: true, .. }), _) | (None, Damage | Fail) => None,
+            (Some(_), Damage | Fail) => {
+                Some((Untested, "the side without the protection had damage only at missed rates".into()))
+            }
             (None, Skipped | Unknown) => {
                 Some((Untested, "the side without the protection has no result to compare with".into()))
             }
@@ -114,17 +122,19 @@ impl Side {
             _ if has_only_retry_charges => (Untested, "retries caused all its extra charges".into()),
             _ if !has_raced => because(Untested),
             (.., Some(objection)) => objection,
-            (Untested, ..) | (_, Untested, ..) => {
+            (_, Untested, ..) => {
                 is_lucky = true;
                 because(Untested)
             }
             _ => because(Pass),
         };
 
-        // Damage of another kind, such as a retry storm's extra charges, also rules out a pass.
-        let has_other_damage =
-            worst == Damage && matches!(tested, Pass | Untested) && !has_only_retry_charges;
-        let (verdict, reason) = if has_other_damage { because(Damage) } else { (tested, reason) };
+        // The other protection can rule out a pass, too: by its damage, or by guaranteeing nothing.
+        let is_outranked = match worst {
+            Damage => matches!(tested, Pass | Untested) && !has_only_retry_charges,
+            _ => worst == Untested && tested == Pass,
+        };
+        let (verdict, reason) = if is_outranked { because(worst) } else { (tested, reason) };
         let medians = Medians::of(rounds);
         let Self { setting, strategy, rounds, .. } = self;
         SideReport { setting, name: strategy, verdict, reason, tested, is_lucky, rounds, medians }

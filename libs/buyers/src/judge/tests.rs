@@ -103,7 +103,7 @@ fn side(rounds: Vec<RoundReport>) -> SideReport {
     sides(vec![side], None).remove(0)
 }
 
-/// Returns the exit status of a run that has only these sides, each as a part of its own.
+/// Returns the exit status of a run that has only these sides, each as a separate part.
 fn exit_status(sides: &[SideReport]) -> u8 {
     let part = |sides| Part { name: String::new(), summary: String::new(), sides, thresholds: Vec::new() };
     run(Run { parts: sides.chunks(1).map(part).collect(), ..Run::default() }).exit_status

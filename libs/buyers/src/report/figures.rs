@@ -66,6 +66,7 @@ impl RoundReport {
             lost_201: evidence.kept.lost.len() as i64,
             verdict,
             protections,
+            further_seats: sold - evidence.increase(|audit| audit.purchases.completed),
             checks,
             reason: String::new(),
         }
@@ -79,7 +80,10 @@ impl Medians {
         let prices: Vec<LockTimings> = rounds.iter().filter_map(|round| round.lock_price).collect();
         let median_price = |phase: fn(&LockTimings) -> f64| median(prices.iter().map(phase));
         // A round that served too few buyers for a percentile counts as the slowest.
-        let median_within = |ms: fn(&RoundReport) -> Option<f64>| ServedWithin::of(rounds.iter().map(ms)).p50;
+        let median_within = |ms: fn(&RoundReport) -> Option<f64>| {
+            Some(median(rounds.iter().map(|round| ms(round).unwrap_or(f64::INFINITY))))
+                .filter(|ms| ms.is_finite() && !rounds.is_empty())
+        };
         let admission_waits: Vec<f64> = rounds.iter().filter_map(|round| round.admission_wait_ms).collect();
 
         Self {

@@ -1,4 +1,4 @@
-//! Creates the database of a service at its first start.
+//! Creates the database of a service at its first start, and drops that of a temporary shop.
 
 use anyhow::{Context as _, bail};
 use sqlx::{AssertSqlSafe, Connection as _};
@@ -59,6 +59,18 @@ async fn create(hosts: &HostList) -> anyhow::Result<()> {
         }
         _ => Err(error).with_context(|| format!("cannot create the database {name}")),
     }
+}
+
+/// Drops the database of `url`, and ends its sessions.
+///
+/// # Errors
+/// The server cannot be reached, or the role does not own the database.
+pub async fn drop_postgres_database(url: &str) -> anyhow::Result<()> {
+    let hosts = super::hosts_with_required_settings(url)?;
+    let (mut admin, _) = connect_to_other_database(&hosts).await?;
+    let sql = format!("drop database if exists {} with (force)", names::quote_identifier(hosts.database()));
+    sqlx::query(AssertSqlSafe(sql)).execute(&mut admin).await?;
+    Ok(admin.close().await?)
 }
 
 /// Connects to a database that exists, and returns its name. Not every server has `postgres`, or lets each

@@ -29,15 +29,10 @@ pub struct Request {
 pub trait Hook: Send + Sync {
     /// Called before a request is sent.
     fn before(&self, request: &mut Request);
-    /// Called with the response status, or 0 if there was no response.
-    fn after(&self, request: &Request, status: u16);
-    /// Whether [`Hook::after_body`] needs the body of this request's response, even if the script discards
-    /// it.
-    fn reads_body(&self, _request: &Request) -> bool {
-        false
-    }
-    /// Called with the body after [`Hook::after`], if [`Hook::reads_body`] returns true.
-    fn after_body(&self, _request: &Request, _status: u16, _body: &[u8]) {}
+    /// Whether [`Hook::after`] needs this request's response, with its body even if the script discards it.
+    fn reads_body(&self, request: &Request) -> bool;
+    /// Called if [`Hook::reads_body`] returns true. The status is 0 if there was no response.
+    fn after(&self, request: &Request, status: u16, headers: &HeaderMap, body: &[u8]);
 }
 
 impl Request {

@@ -118,11 +118,8 @@ impl Transfer {
         }
 
         self.record(test, Some(request));
-        if let Some(hook) = &test.hook {
-            hook.after(request, self.reply.status);
-            if hook.reads_body(request) {
-                hook.after_body(request, self.reply.status, &self.reply.body);
-            }
+        if let Some(hook) = test.hook.as_ref().filter(|hook| hook.reads_body(request)) {
+            hook.after(request, self.reply.status, &self.reply.headers, &self.reply.body);
         }
         for cookie in self.reply.headers.get_all(header::SET_COOKIE) {
             // A browser ignores an invalid cookie, too.

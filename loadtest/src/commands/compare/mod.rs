@@ -22,6 +22,7 @@ use self::progress_meter::ProgressMeter;
 use self::rounds::Rounds;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
+use crate::explain::comparison::suggestion::cost_command;
 use crate::explain::conclusion::Conclusion;
 use crate::measurements::build_profiles::Profiles;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
@@ -72,6 +73,7 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
         version: format!("{} ({} build)", env!("CARGO_PKG_VERSION"), profiles.loadtest),
         profiles,
         machine: Machine::describe(),
+        shop: target.name.clone(),
         settings: describe_settings(args, &target.name),
         surroundings,
         experiments,
@@ -80,7 +82,9 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
     let command_line = args.command_line().with_reports_in(&args.out);
     let conclusion = comparison.conclude(args.max_p99_ms, &command_line);
 
-    let write_result = reserved.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some));
+    target.close(conclusion.verdict).await;
+    let contents = report::contents(&comparison, &conclusion, &cost_command(args))?;
+    let write_result = reserved.write(&conclusion, contents.map(Some));
     if write_result.is_err() {
         // The reports could not be written, so print the results rather than lose minutes of work.
         out!("{}{}", conclusion.explanation_text(), report::summary(&comparison.experiments));
@@ -109,7 +113,9 @@ async fn run_experiments(
         let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
         let (report, first_round_timelines) = rounds.run().await?;
         if shows_details {
-            meter.print(&(report::experiment(&report) + "\n"));
+            let speeds = if experiment == Experiment::LastTickets { &report.sides[..] } else { &[] };
+            let cost_note = report::cost_note(speeds, &cost_command(args));
+            meter.print(&format!("{}{cost_note}\n", report::experiment(&report)));
         }
         if experiment == Experiment::LastTickets {
             timelines = first_round_timelines;

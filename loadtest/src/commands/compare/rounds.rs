@@ -104,7 +104,9 @@ impl Rounds<'_> {
                                 timelines.push(timeline);
                             }
                         }
-                        Err(error) => side.unavailable = Some(unavailable_reason(error.downcast()?)?),
+                        Err(error) => {
+                            side.unavailable = Some(ShopError::into_skip_reason(error.downcast()?)?)
+                        }
                     }
                 }
                 self.meter.finish_round(&round, side.setting, side.rounds.get(round_index as usize));
@@ -165,7 +167,7 @@ impl Rounds<'_> {
                 side.rounds.push(RoundReport { goose_requests, ..report });
                 observed_failover = Some(failover);
             }
-            Err(error) => side.unavailable = Some(unavailable_reason(error.downcast()?)?),
+            Err(error) => side.unavailable = Some(ShopError::into_skip_reason(error.downcast()?)?),
         }
         self.meter.finish_round("round 1/1", side.setting, side.rounds.first());
         Ok(observed_failover)
@@ -178,7 +180,7 @@ impl Rounds<'_> {
         let label = "leader-fails, while the lock is held";
         match self.meter.show_during(label, &progress, held_lock::run(self.shop, &plan, &progress)).await {
             Ok(report) => side.rounds.push(report),
-            Err(error) => side.unavailable = Some(unavailable_reason(error)?),
+            Err(error) => side.unavailable = Some(ShopError::into_skip_reason(error)?),
         }
         self.meter.finish_round("round 1/1", side.setting, side.rounds.first());
         Ok(())
@@ -197,7 +199,7 @@ impl Rounds<'_> {
                 }
             }
             Err(error) => {
-                let reason = unavailable_reason(error)?;
+                let reason = ShopError::into_skip_reason(error)?;
                 for side in sides.iter_mut() {
                     side.unavailable = Some(reason.clone());
                 }
@@ -207,13 +209,5 @@ impl Rounds<'_> {
             self.meter.finish_round("round 1/1", side.setting, side.rounds.first());
         }
         Ok(())
-    }
-}
-
-/// Extracts the reason from a "strategy unavailable" error. Passes on other errors, which end the comparison.
-pub(super) fn unavailable_reason(error: ShopError) -> Result<String, ShopError> {
-    match error {
-        ShopError::StrategyUnavailable { detail } => Ok(detail),
-        error => Err(error),
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use buyers::{Burst, Evidence, Order, Plan, Progress, Race, RunId, Shop, ShopError, judge};
 use futures::future::join_all;
 
-use super::rounds::{Rounds, Side, unavailable_reason};
+use super::rounds::{Rounds, Side};
 use crate::measurements::traffic::{self, BUYERS, Curve, HALL_SEATS, Load, Point, SEATS};
 use crate::send::send_buyers;
 
@@ -34,7 +34,7 @@ impl Rounds<'_> {
         let load = match load {
             Ok(load) => load,
             Err(error) => {
-                raft.unavailable = Some(unavailable_reason(error)?);
+                raft.unavailable = Some(ShopError::into_skip_reason(error)?);
                 none.unavailable.clone_from(&raft.unavailable);
                 return Ok(None);
             }

@@ -86,5 +86,7 @@ pub(super) fn load_options(schedule: &Schedule, load: Load) -> BTreeMap<String, 
         ("double clicks", format!("{} %", load.double_clicks)),
         ("throttle", throttle.map_or("none".to_owned(), |per_s| format!("{per_s} per second"))),
     ];
-    options.map(|(name, value)| (name.to_owned(), value)).into()
+    let rate = schedule.rate.map_or("closed loop".to_owned(), |rate| format!("{rate} per second"));
+    let options = options.into_iter().chain([("rate", rate), ("quantity", load.carts.to_string())]);
+    options.map(|(name, value)| (name.to_owned(), value)).collect()
 }

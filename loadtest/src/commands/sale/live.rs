@@ -44,6 +44,8 @@ pub(super) struct LiveView<'a> {
     /// `None` if the view cannot redraw in place, and logs lines instead.
     terminal: Option<Term>,
     is_quiet: bool,
+    /// Whether the caller has already said that this sale begins.
+    pub(super) is_announced: bool,
     is_on_screen: bool,
     tally: Tally,
 }
@@ -72,6 +74,7 @@ impl<'a> LiveView<'a> {
             schedule,
             terminal,
             is_quiet: config.quiet > 0,
+            is_announced: false,
             is_on_screen: false,
             tally: Tally::new(&sale.plan),
         }
@@ -109,6 +112,7 @@ impl<'a> LiveView<'a> {
             self.erase();
             let period = snapshot.elapsed.as_secs() / LOG_INTERVAL_S;
             match logged_period.replace(period) {
+                None if self.is_announced => {}
                 None => errln!("the sale has begun{}; Ctrl-C ends it early\n{LOG_NOTE}", self.ramp_up()),
                 Some(last) if last < period => errln!("{}", self.log_line(&snapshot)),
                 Some(_) => {}
@@ -167,7 +171,7 @@ impl<'a> LiveView<'a> {
         format!(
             "{}: {}, {} for {}, {oversold} oversold, {extra_charges}{:.0} requests/s, {medians}{}",
             self.elapsed_text(snapshot),
-            plural(snapshot.users, "buyer"),
+            self.schedule.rate.map_or(plural(snapshot.users, "buyer"), |rate| format!("{rate} buyers/s")),
             plural(tickets, "ticket"),
             plural(self.tally.seats(), "seat"),
             snapshot.requests_per_s,
@@ -214,7 +218,10 @@ impl<'a> LiveView<'a> {
 
         let mut rows = vec![
             ("time", self.elapsed_text(snapshot) + &self.ramp_up()),
-            ("buyers at once", snapshot.users.to_string()),
+            match self.schedule.rate {
+                Some(rate) => ("buyers per second", rate.to_string()),
+                None => ("buyers at once", snapshot.users.to_string()),
+            },
             ("tickets", bar(*tickets, seats, bar_width) + &count),
             ("oversold", red_if(oversold.to_string(), *oversold > 0)),
         ];

@@ -1,12 +1,13 @@
 //! `loadtest sale`: a [goose](https://book.goose.rs) load test with steady traffic across many events.
 //!
-//! Each virtual user buys a ticket, pauses, and repeats as a new buyer. A percentage of the buyers can click
-//! twice. Afterwards, all events are audited and the run is evaluated. The reports are written last, so that
-//! they include the audit as well as goose's metrics.
+//! Each virtual user buys a ticket, pauses, and repeats as a new buyer. With `--rate`, buyers instead arrive
+//! on their own. A percentage of them can click twice. Afterwards, all events are audited and the run is
+//! evaluated. The reports are written last, so that they include the audit as well as goose's metrics.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | `state` | holds the state that the users share, and runs their purchases |
+//! | `strategies` | repeats the sale for each of `--strategies` |
 //! | `dispatcher` | assigns buyers to events |
 //! | `live`, `tally` | show progress, from running response counts |
 //! | `signals` | handles Ctrl-C and SIGTERM |
@@ -17,17 +18,18 @@ mod dispatcher;
 mod live;
 mod signals;
 mod state;
+mod strategies;
 mod tally;
 mod terminal;
 
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context as _, bail, ensure};
 use buyers::judge::{self, EXIT_INCOMPLETE, Part, Side};
-use buyers::{Plan, Progress, SideReport, Verdict, round};
+use buyers::{Evidence, Plan, Progress, RoundReport, SideReport, Verdict, round};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
@@ -37,11 +39,14 @@ use service_kit::input::without_password;
 use self::live::LiveView;
 use self::signals::Signals;
 use self::state::SaleState;
+use super::health_probe;
 use crate::cli::SaleArgs;
+use crate::explain::caveats::Caveats;
 use crate::explain::conclusion::Conclusion;
 use crate::explain::sale::AuditedSale;
 use crate::measurements::build_profiles::Profiles;
-use crate::measurements::stats::RunStats;
+use crate::measurements::lateness::Lateness;
+use crate::measurements::stats::{RunStats, TicketStats};
 use crate::measurements::surroundings::Surroundings;
 use crate::plan::sale::advice::Load;
 use crate::plan::sale::schedule::Schedule;
@@ -57,7 +62,28 @@ use crate::target::Target;
 /// The port of goose's dashboard, unless `--dashboard-port` is given.
 const DEFAULT_DASHBOARD_PORT: u16 = 5118;
 
-/// A sale after its audit.
+/// The shop of a run, and what is known about it.
+struct Venue {
+    target: Target,
+    profiles: Profiles,
+    /// How late the load generator has been, over all rounds.
+    lateness: Lateness,
+    /// The current round's buyers, for the Ctrl-C handler.
+    buyers_started: Arc<AtomicU32>,
+}
+
+/// One sale after its audit.
+struct Round {
+    metrics: GooseMetrics,
+    stats: RunStats,
+    evidence: Evidence,
+    report: RoundReport,
+    tickets: TicketStats,
+    thresholds: Vec<judge::Threshold>,
+    is_cut_short: bool,
+}
+
+/// A single sale with its verdict.
 struct FinishedSale {
     metrics: GooseMetrics,
     stats: RunStats,
@@ -105,8 +131,14 @@ async fn check_and_sell(args: SaleArgs, buyers_started: Arc<AtomicU32>) -> anyho
     let mut reserved = ReservedFiles::reserve(reports.files.clone(), EXIT_INCOMPLETE)?;
     reserved.record_error(script_result)?;
 
-    let finished = sell_and_audit(&args, settings, buyers_started).await;
-    let status = finished.and_then(|finished| report_results(&args, &finished, &reports, &mut reserved));
+    let status = async {
+        let venue = Venue::open(&args, &mut settings, buyers_started).await?;
+        if !settings.strategies.is_empty() {
+            return strategies::compare(&args, &settings, venue, &reports, &mut reserved).await;
+        }
+        report_results(&args, &single_sale(&args, &settings, venue).await?, &reports, &mut reserved)
+    };
+    let status = status.await;
     reserved.record_error(status)
 }
 
@@ -120,7 +152,16 @@ fn report_results(
     let conclusion = &finished.conclusion;
     out!("{}", terminal::text(args, finished, reports));
 
-    let contents = reports.render(conclusion, Some(&finished.stats))?;
+    write_reports(conclusion, reports.render(conclusion, Some(&finished.stats))?, reports, reserved)
+}
+
+/// Writes the reports, prints the result, and returns the exit status.
+fn write_reports(
+    conclusion: &Conclusion,
+    contents: Vec<Option<String>>,
+    reports: &GooseReports,
+    reserved: &mut ReservedFiles,
+) -> anyhow::Result<u8> {
     reserved.write(conclusion, contents)?;
     for file in &reports.files {
         errln!("wrote {}", report::host_path(&file.path).display());
@@ -134,89 +175,98 @@ fn report_results(
     Ok(conclusion.status())
 }
 
-/// Opens the shop, sends the buyers, and evaluates the result.
-async fn sell_and_audit(
-    args: &SaleArgs,
-    settings: Settings,
-    buyers_started: Arc<AtomicU32>,
-) -> anyhow::Result<FinishedSale> {
-    let Settings { mut config, schedule, plan, load, thresholds } = settings;
+/// Runs one sale, and has the judge decide.
+async fn single_sale(args: &SaleArgs, settings: &Settings, mut venue: Venue) -> anyhow::Result<FinishedSale> {
+    let Settings { plan, load, thresholds, .. } = settings;
+    let mut surroundings = Surroundings::default();
+    let round = sell(&venue.target, settings, plan, &venue.buyers_started, &mut venue.lateness);
+    let Round { metrics, mut stats, evidence, report, tickets, thresholds: measured, is_cut_short } =
+        health_probe::watch(&venue.target, &mut surroundings, round).await?;
+    description::add_settings(&mut stats, &evidence, &venue.target.name, &venue.profiles, &surroundings);
 
-    let mut shop = args.shop.clone();
-    shop.target = shop.target.or(config.host.take());
-    let target = Target::open(&shop).await?;
-    let profiles = Profiles::with_shop(target.profile().await);
-    let host = without_password(target.shop.base());
-    config.host = Some(host.clone());
+    let sale =
+        AuditedSale { plan, load: *load, thresholds, report: &report, tickets: &tickets, is_cut_short };
+    let audit = judge::sides(vec![Side::of_round(report.clone())], None);
+    let name = format!("audit ({})", plan.strategy);
+    let parts = vec![Part { name, summary: sale.summary(), sides: &audit, thresholds: measured }];
+    let lateness = venue.lateness.describe();
+    let caveats =
+        Caveats { lateness: lateness.clone(), ..sale.caveats(surroundings, venue.profiles.is_debug_shop()) };
+    let run = judge::Run {
+        parts,
+        lateness,
+        is_strict: args.strict,
+        was_stopped: is_cut_short,
+        shares_thresholds: false,
+    };
+    let conclusion =
+        Conclusion::explained(judge::run(run), sale.explanation(&caveats, args.command_line()), &caveats);
 
-    let options = description::load_options(&schedule, load);
-    announce_dashboard(&mut config)?;
-    // With --no-autostart, a controller can still change the load.
-    if !config.no_autostart {
-        warn_if_no_sellout(&schedule, &plan, load);
+    venue.target.close(conclusion.verdict).await;
+    Ok(FinishedSale { metrics, stats, audit, profiles: venue.profiles, conclusion })
+}
+
+impl Venue {
+    /// Opens the shop, and makes it goose's host.
+    async fn open(
+        args: &SaleArgs,
+        settings: &mut Settings,
+        buyers_started: Arc<AtomicU32>,
+    ) -> anyhow::Result<Self> {
+        let Settings { config, schedule, plan, load, .. } = settings;
+        let mut shop = args.shop.clone();
+        shop.target = shop.target.or(config.host.take());
+        let target = Target::open(&shop).await?;
+        config.host = Some(without_password(target.shop.base()));
+
+        announce_dashboard(config)?;
+        // With --no-autostart, a controller can still change the load.
+        if !config.no_autostart {
+            warn_if_no_sellout(schedule, plan, *load);
+        }
+        let profiles = Profiles::with_shop(target.profile().await);
+        Ok(Self { target, profiles, lateness: Lateness::default(), buyers_started })
     }
+}
 
-    // 1. Sell, and let the shop audit its events.
-    let sale = Arc::new(SaleState::new(
-        &target.shop,
-        &plan,
-        &config,
-        schedule.users_max,
-        load.double_clicks,
-        buyers_started,
-    ));
-    let mut live = LiveView::new(&sale, &config, &schedule);
+/// Sends the buyers of one round, audits its events, and measures the thresholds.
+async fn sell(
+    target: &Target,
+    settings: &Settings,
+    plan: &Plan,
+    buyers_started: &Arc<AtomicU32>,
+    lateness: &mut Lateness,
+) -> anyhow::Result<Round> {
+    let Settings { config, schedule, load, .. } = settings;
+    buyers_started.store(0, Ordering::Relaxed);
+    let sale = Arc::new(SaleState::new(&target.shop, plan, settings, Arc::clone(buyers_started), *lateness));
+    let mut live = LiveView::new(&sale, config, schedule);
+    live.is_announced = !settings.strategies.is_empty();
     let mut metrics = GooseMetrics::default();
     let mut stats = RunStats::default();
     let send_buyers = async || {
-        metrics = live.show_during(run_goose(config, &sale)).await?;
-        stats = RunStats { options, series: sale.series(), ..RunStats::from_goose(&metrics, sale.seconds()) };
+        metrics = live.show_during(run_goose(config.clone(), &sale)).await?;
+        stats = RunStats { series: sale.series(), ..RunStats::from_goose(&metrics, sale.seconds()) };
         let burst = sale.purchases.finish();
         ensure!(burst.requests().next().is_some(), "no buyer received a response");
         Ok(burst)
     };
-    let progress = Progress::default();
-    let round = round::play(&target.shop, &plan, &progress, send_buyers);
-    let mut surroundings = Surroundings::default();
-    let evidence = super::health_probe::watch(&target, &mut surroundings, round).await?;
+    let evidence = round::play(&target.shop, plan, &Progress::default(), send_buyers).await?;
     let report = judge::round(&evidence);
+    *lateness = sale.lateness().await;
+
     let tickets = description::tickets(&evidence, &report);
-
-    // 2. Describe the sale.
-    description::add_settings(&mut stats, &evidence, &target.name, &profiles, &surroundings);
-    stats.hosts = vec![host];
-    stats.tickets = Some(tickets);
-    stats.ticket_latencies_ms = description::latencies_ms(&evidence.burst, purchases::is_sale);
-
-    let is_cut_short = is_cut_short(&metrics, schedule.buyers, report.buyers as usize);
+    let is_cut_short = is_cut_short(&metrics, schedule, report.buyers as usize);
+    stats.options = description::load_options(schedule, *load);
     if is_cut_short {
         stats.options.insert("length".to_owned(), format!("stopped after {:.1} s", stats.seconds));
     }
-
-    // 3. Let the judge decide, and explain its verdict.
-    let measured = thresholds.iter().map(|it| it.measure(&metrics.thresholds, &report, &stats)).collect();
-    let sale = AuditedSale {
-        plan: &plan,
-        load,
-        thresholds: &thresholds,
-        report: &report,
-        tickets: &tickets,
-        is_cut_short,
-    };
-    let audit = judge::sides(vec![Side::of_round(report.clone())], None);
-    let part = Part {
-        name: format!("audit ({})", plan.strategy),
-        summary: sale.summary(),
-        sides: &audit,
-        thresholds: measured,
-    };
-    let verdict =
-        judge::run(judge::Run { parts: vec![part], is_strict: args.strict, was_stopped: is_cut_short });
-
-    let caveats = sale.caveats(surroundings, profiles.is_debug_shop());
-    let conclusion =
-        Conclusion::explained(verdict, sale.explanation(&caveats, args.command_line()), &caveats);
-    Ok(FinishedSale { metrics, stats, audit, profiles, conclusion })
+    stats.hosts = Vec::from_iter(config.host.clone());
+    stats.tickets = Some(tickets);
+    stats.ticket_latencies_ms = description::latencies_ms(&evidence.burst, purchases::is_sale);
+    let thresholds =
+        settings.thresholds.iter().map(|it| it.measure(&metrics.thresholds, &report, &stats)).collect();
+    Ok(Round { metrics, stats, evidence, report, tickets, thresholds, is_cut_short })
 }
 
 fn warn_if_no_sellout(schedule: &Schedule, plan: &Plan, load: Load) {
@@ -264,11 +314,11 @@ fn prints_tables_itself(config: &GooseConfiguration) -> bool {
 
 /// Whether Ctrl-C or a controller stopped the sale early. With `--iterations`, goose also reports a normal
 /// finish as "canceling", so the number of buyers decides.
-fn is_cut_short(metrics: &GooseMetrics, planned_buyers: Option<usize>, buyers: usize) -> bool {
+fn is_cut_short(metrics: &GooseMetrics, schedule: &Schedule, buyers: usize) -> bool {
     let is_canceled = metrics.history.iter().any(|step| matches!(step.action, TestPlanStepAction::Canceling));
-    let ended_early = match planned_buyers {
+    let ended_early = match schedule.buyers {
         Some(planned) => buyers < planned,
-        None => is_canceled,
+        None => is_canceled && schedule.rate.is_none(),
     };
     goose::is_killswitch_triggered() || ended_early
 }

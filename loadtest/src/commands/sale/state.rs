@@ -6,13 +6,16 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use buyers::{Plan, PurchaseResponse, Request, Shop};
-use goose::config::GooseConfiguration;
 use goose::prelude::*;
 
 use super::dispatcher::Dispatcher;
 use super::tally::Tally;
+use crate::measurements::lateness::Lateness;
 use crate::measurements::stats::{PercentileMethod, Sample, TimeSeries};
+use crate::plan::sale::Settings;
+use crate::plan::sale::arrivals::{Arrivals, Buyer};
 use crate::plan::sale::schedule::{THINK_TIME_MAX, THINK_TIME_MIN};
+use crate::send::open_loop::OpenLoop;
 use crate::send::purchases::{Purchases, is_error, is_sale};
 use crate::send::transaction_time;
 
@@ -21,12 +24,19 @@ pub(super) struct SaleState {
     pub(super) purchases: Purchases,
     /// Percentage of buyers who click twice.
     pub(super) double_clicks: u32,
-    dispatcher: Dispatcher,
+    buyers: Buyers,
     /// Whether goose's transaction metrics are enabled.
     reports_transactions: bool,
     /// Shared with the Ctrl-C handler, which skips the audit if this is still 0.
     buyers_started: Arc<AtomicU32>,
     users: Mutex<UserHistory>,
+}
+
+/// Where the users get their buyers from.
+enum Buyers {
+    /// Each user is a new buyer after each pause.
+    ClosedLoop(Dispatcher),
+    OpenLoop(Box<OpenLoop>),
 }
 
 #[derive(Default)]
@@ -52,21 +62,28 @@ struct UserSession {
 }
 
 impl SaleState {
+    /// Continues the count of `lateness` from earlier rounds.
     pub(super) fn new(
         shop: &Shop,
         plan: &Plan,
-        config: &GooseConfiguration,
-        users_max: u64,
-        double_clicks: u32,
+        settings: &Settings,
         buyers_started: Arc<AtomicU32>,
+        lateness: Lateness,
     ) -> Self {
-        // If there is another user, it will arrive within the maximum think time.
-        let rival_wait_max = if users_max > 1 { THINK_TIME_MAX } else { Duration::ZERO };
+        let Settings { config, schedule, load, .. } = settings;
+        let buyers = if let Some(rate) = schedule.rate {
+            let arrivals = Arrivals::new(plan, load.carts, rate, schedule.time);
+            Buyers::OpenLoop(Box::new(OpenLoop::new(arrivals, load.users_max as usize, lateness)))
+        } else {
+            // If there is another user, it will arrive within the maximum think time.
+            let rival_wait_max = if load.users_max > 1 { THINK_TIME_MAX } else { Duration::ZERO };
+            Buyers::ClosedLoop(Dispatcher::new(plan, load.carts, rival_wait_max))
+        };
         Self {
             plan: plan.clone(),
             purchases: Purchases::new(shop, plan.request_timeout).compact(),
-            double_clicks,
-            dispatcher: Dispatcher::new(plan, rival_wait_max),
+            double_clicks: load.double_clicks,
+            buyers,
             reports_transactions: !config.no_metrics && !config.no_transaction_metrics,
             buyers_started,
             users: Mutex::default(),
@@ -75,36 +92,72 @@ impl SaleState {
 
     pub(super) fn scenario(self: &Arc<Self>) -> Scenario {
         let sale = Arc::clone(self);
-        scenario(Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&sale).buy(user)))))
+        let scenario =
+            scenario(Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&sale).run(user)))));
+        match self.buyers {
+            Buyers::OpenLoop(_) => scenario,
+            Buyers::ClosedLoop(_) => {
+                scenario.set_wait_time(THINK_TIME_MIN, THINK_TIME_MAX).expect("the shorter pause comes first")
+            }
+        }
     }
 
-    /// Makes one purchase as a new buyer. This is the transaction that each virtual user repeats.
-    async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
-        let arrival = self.buyers_started.fetch_add(1, Relaxed);
+    /// A user's transaction. In a closed loop, it is one purchase, which goose repeats.
+    async fn run(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
         let session = self.session(user);
-        let buyer = self.dispatcher.next().await;
-        let order = self.plan.burst_order(buyer.number);
-
-        // Suspend --co-mitigation (for coordinated omission), or goose would mistake the previous buyer's
-        // wait for a stalled shop.
-        let follows_wait = session.waited_for_rival.swap(buyer.waited_for_rival, Relaxed);
-        let mitigation = if follows_wait { user.config.co_mitigation.take() } else { None };
-        let started_at = Instant::now();
-        let answers = if clicks_twice(arrival, self.double_clicks) {
-            self.purchases.send_twice(user, &order).await?.into()
-        } else {
-            vec![self.purchases.send(user, &order, 0).await?]
-        };
-        if follows_wait {
-            user.config.co_mitigation = mitigation;
+        match &self.buyers {
+            Buyers::ClosedLoop(dispatcher) => {
+                let arrival = self.buyers_started.fetch_add(1, Relaxed);
+                let (buyer, has_waited) = dispatcher.next().await;
+                // Suspend --co-mitigation (for coordinated omission), or goose would mistake the previous
+                // buyer's wait for a stalled shop.
+                let follows_wait = session.waited_for_rival.swap(has_waited, Relaxed);
+                let mitigation = user.config.co_mitigation.take_if(|_| follows_wait);
+                let sales = self.buy(user, buyer, arrival, None).await?;
+                if follows_wait {
+                    user.config.co_mitigation = mitigation;
+                }
+                dispatcher.record_sales(buyer, sales);
+            }
+            Buyers::OpenLoop(open_loop) => {
+                let start = open_loop.join(&self.purchases).await;
+                while let Some((buyer, planned)) = open_loop.next(start).await {
+                    self.buy(user, buyer, self.buyers_started.fetch_add(1, Relaxed), Some(planned)).await?;
+                }
+            }
         }
+        Ok(())
+    }
+
+    /// Makes the purchase of the sale's buyer number `arrival`. Returns how many of its requests got seats.
+    async fn buy(
+        &self,
+        user: &mut GooseUser,
+        buyer: Buyer,
+        arrival: u32,
+        planned: Option<Instant>,
+    ) -> Result<u32, Box<TransactionError>> {
+        let quantity = u64::from(buyer.quantity).try_into().expect("`--quantity` is a valid quantity");
+        let order = self.plan.burst_order(buyer.number).for_seats(quantity);
+        let started_at = planned.unwrap_or_else(Instant::now);
+        let answers = if clicks_twice(arrival, self.double_clicks) {
+            self.purchases.send_twice(user, &order, planned).await?.into()
+        } else {
+            vec![self.purchases.send(user, &order, 0, planned).await?]
+        };
 
         if self.reports_transactions {
             transaction_time::report(user, started_at);
         }
-        let tickets = answers.iter().filter(|answer| is_sale(answer)).count();
-        self.dispatcher.record_tickets(buyer.number, tickets as u32);
-        Ok(())
+        Ok(answers.iter().filter(|answer| is_sale(answer)).count() as u32)
+    }
+
+    /// Returns how late the load generator has been.
+    pub(super) async fn lateness(&self) -> Lateness {
+        match &self.buyers {
+            Buyers::OpenLoop(open_loop) => open_loop.lateness().await,
+            Buyers::ClosedLoop(_) => Lateness::default(),
+        }
     }
 
     /// Returns a user's session data, creating it on the first purchase.
@@ -194,10 +247,9 @@ impl Drop for UserSession {
     }
 }
 
-/// Returns a goose scenario that repeats `buy`, with think time in between.
+/// Returns a goose scenario whose only transaction is `buy`.
 pub(super) fn scenario(buy: Transaction) -> Scenario {
-    let scenario = scenario!("buyer").register_transaction(buy.set_name(transaction_time::TRANSACTION));
-    scenario.set_wait_time(THINK_TIME_MIN, THINK_TIME_MAX).expect("the shorter pause comes first")
+    scenario!("buyer").register_transaction(buy.set_name(transaction_time::TRANSACTION))
 }
 
 /// Whether buyer number `arrival` clicks twice. Double clicks are evenly spaced, starting with the first

@@ -38,17 +38,15 @@ impl Tally {
     }
 
     pub(super) fn add(&mut self, record: &Record) {
-        let Record { index: buyer, answer, .. } = record;
+        let Record { index: buyer, items, answer, .. } = record;
         self.responses += 1;
         if is_sale(answer) {
             // Buyer `n` wants event `n mod events`.
             let event = *buyer as usize % self.tickets_per_event.len();
-            self.tickets_per_event[event] += 1;
-            self.tickets += 1;
-            if self.tickets_per_event[event] > self.capacity {
-                self.oversold += 1;
-            }
-
+            let seats = u64::from(items[0].quantity.get());
+            self.tickets_per_event[event] += seats;
+            self.tickets += seats;
+            self.oversold += self.tickets_per_event[event].saturating_sub(self.capacity).min(seats);
             let is_first_ticket = self.buyers_with_ticket.insert(*buyer);
             if !is_first_ticket {
                 self.double_charged += 1;

@@ -10,6 +10,7 @@ mod ratio;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use buyers::Verdict;
 use buyers::stats::median;
 use kit_output::{errln, outln};
 use service_kit::{Machine, profile};
@@ -70,6 +71,9 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
 
     let mut metrics = contenders.iter().flat_map(|contender| contender.metrics.keys());
     let has_unanswered = metrics.any(|(_, metric)| *metric == Metric::Unanswered);
+    for contender in contenders {
+        contender.target.close(if has_unanswered { Verdict::Unknown } else { Verdict::Pass }).await;
+    }
     Ok(if has_unanswered { EXIT_UNKNOWN } else { 0 })
 }
 
@@ -87,7 +91,8 @@ impl<'a> Contender<'a> {
     /// Starts a new shop process. A `--target` shop keeps running.
     async fn replace_shop(&mut self, args: &ThroughputArgs) -> anyhow::Result<()> {
         self.earlier_peak_memory_mb = self.peak_memory_mb();
-        self.target = open(self.program, args).await?;
+        let new_target = open(self.program, args).await?;
+        std::mem::replace(&mut self.target, new_target).close(Verdict::Pass).await;
         Ok(())
     }
 
@@ -122,6 +127,13 @@ impl<'a> Contender<'a> {
         Ok(())
     }
 
+    /// Formats the lowest and the highest of several rounds.
+    fn range(&self, strategy: Strategy, metric: Metric) -> Option<String> {
+        let values = self.metrics.get(&(strategy, metric)).filter(|it| it.len() > 1 && !metric.is_error())?;
+        let low = values.iter().copied().fold(f64::INFINITY, f64::min);
+        Some(format!("{low:.0$}–{1:.0$}", metric.decimals(), values.iter().copied().fold(low, f64::max)))
+    }
+
     /// Returns the median of the rounds. Errors are added up, because a median would hide them.
     fn result(&self, strategy: Strategy, metric: Metric) -> Option<f64> {
         let values = self.metrics.get(&(strategy, metric))?.iter().copied();
@@ -140,12 +152,10 @@ async fn open(program: Option<&Path>, args: &ThroughputArgs) -> anyhow::Result<T
 
 /// Formats the results, with one row per strategy and metric.
 fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
-    let names = contenders.iter().map(|contender| contender.name);
-    let mut headers = vec!["", ""];
-    headers.extend(names);
-    if contenders.len() == 2 {
-        headers.push("ratio");
-    }
+    let headers = match contenders {
+        [main, baseline] => vec!["", "", main.name, baseline.name, "ratio"],
+        _ => vec!["", "", "median", "range"],
+    };
     let text_columns = 2;
     let mut table = service_kit::table_of_numbers(headers, text_columns);
 
@@ -160,7 +170,11 @@ fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
             } else {
                 ratio_by_round(contenders, strategy, metric)
             };
-            table.add_row(row(strategy.name(), &metric.name(), &values, metric.decimals(), ratio));
+            let mut row = row(strategy.name(), &metric.name(), &values, metric.decimals(), ratio);
+            if let [only] = contenders {
+                row.extend(only.range(strategy, metric));
+            }
+            table.add_row(row);
         }
     }
 

@@ -20,7 +20,7 @@ use crate::measurements::surroundings::Surroundings;
 const CAUSES: [(&str, &str); 5] = [
     ("503 overloaded", "too busy"),
     ("202", "still in progress"),
-    ("503 lock-unavailable", "did not reach a quorum"),
+    ("503 lock-unavailable", "did not reach a lock quorum"),
     ("connection-refused", "the shop did not respond"),
     ("503 database-busy", "\"503 database-busy\""),
 ];
@@ -124,6 +124,7 @@ pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
         version: String::new(),
         profiles: Profiles::with_shop("release".to_owned()),
         machine: MACHINE.clone(),
+        shop: String::new(),
         settings: String::new(),
         surroundings: Surroundings::default(),
         experiments: experiments.to_vec(),

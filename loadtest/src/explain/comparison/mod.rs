@@ -7,7 +7,7 @@ mod explanation;
 pub(crate) mod finding;
 pub(crate) mod gaps;
 mod opening_sentence;
-mod suggestion;
+pub(crate) mod suggestion;
 pub(crate) mod traffic_curve;
 
 use buyers::SideReport;

@@ -8,7 +8,7 @@ use buyers::{RoundReport, Verdict};
 use ticketing_types::Strategy;
 use ticketing_types::strategy::Server;
 
-use crate::cli::CommandLine;
+use crate::cli::{CommandLine, CompareArgs};
 use crate::experiment::Experiment;
 use crate::explain::caveats::Caveats;
 use crate::explain::suggested_command::SuggestedCommand;
@@ -95,6 +95,16 @@ impl Comparison {
     }
 }
 
+/// Suggests the sale that measures what the user's strategies cost, on the user's database.
+pub(crate) fn cost_command(args: &CompareArgs) -> SuggestedCommand {
+    let is_chosen = args.given.strategies && args.strategies.len() > 1;
+    let strategies = if is_chosen { &args.strategies[..] } else { &[Strategy::Atomic, Strategy::Raft] };
+    let names: Vec<_> = strategies.iter().map(|strategy| strategy.name()).collect();
+    let sale = args.command_line().for_subcommand("sale").with("strategies", names.join(","));
+    let sale = sale.with("rate", 100).with("events", 1).with("capacity", 500);
+    SuggestedCommand::new("To measure what each protection costs, with a release build", &sale)
+}
+
 /// Suggests `traffic` again with `--widen-ms` toggled. That flag delays each sale between its read and its
 /// write.
 fn with_delay_toggled(line: &CommandLine) -> SuggestedCommand {
@@ -111,7 +121,19 @@ fn with_delay_toggled(line: &CommandLine) -> SuggestedCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::CompareArgs;
+
+    #[test]
+    fn the_sale_for_costs_has_the_strategies_and_the_database_but_no_password() {
+        let flags =
+            "compare --strategies transaction,atomic,row --buyers 9 --database-url postgres://me:secret@db";
+        let command = cost_command(&testkit::parse_flags(flags.split(' '))).command.replace('\'', "");
+        let sale = &command[command.find("sale ").unwrap()..];
+        assert!(
+            sale.contains(" --database-url postgres://me:***@db --strategies transaction,atomic,row "),
+            "{sale}"
+        );
+        assert!(testkit::parse_flags::<crate::cli::SaleArgs>(sale.split(' ')).rate.is_some());
+    }
 
     /// An end-to-end test would be flaky, because a busy machine does not get this suggestion.
     #[test]

@@ -70,9 +70,9 @@ fn damage_of(strategy: Strategy, runs: &[ScriptRun]) -> String {
 /// Collects the runs' caveats. Buyers are not counted, because only the script knows which requests belong to
 /// the same buyer.
 pub(crate) fn caveats(runs: &[ScriptRun], surroundings: Surroundings) -> Caveats {
-    let inconclusive = runs.iter().filter(|run| !run.verdict.is_tested());
-    let mut untested: Vec<_> = inconclusive.map(|run| format!("the strategy {}", run.strategy)).collect();
-    untested.dedup();
+    let strategies = runs.chunk_by(|a, b| a.strategy == b.strategy);
+    let inconclusive = strategies.filter(|rounds| !rounds.iter().any(|run| run.verdict.is_tested()));
+    let untested = inconclusive.map(|rounds| format!("the strategy {}", rounds[0].strategy)).collect();
     Caveats { surroundings, untested, ..Caveats::default() }
 }
 

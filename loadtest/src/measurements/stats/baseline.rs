@@ -77,7 +77,14 @@ impl RunStats {
     /// ticket statistics.
     fn known_options(&self) -> BTreeMap<String, String> {
         let Some(tickets) = self.tickets.filter(|_| self.options.is_empty()) else {
-            return self.options.clone();
+            // Reports before 0.15 lack these two, which could not be changed then.
+            let defaults =
+                [("rate", "closed loop"), ("quantity", "1")].map(|(a, b)| (a.to_owned(), b.to_owned()));
+            return defaults
+                .into_iter()
+                .filter(|_| !self.options.is_empty())
+                .chain(self.options.clone())
+                .collect();
         };
 
         // A sale's title ends with its strategy.

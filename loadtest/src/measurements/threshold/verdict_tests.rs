@@ -36,7 +36,12 @@ fn check(rule: &str, change: Change, was_stopped: bool) -> Verdict {
     let result = json!({ "rule": rule, "observed": "0%", "value": 0.0, "passed": true, "aborted": false });
     let threshold = Threshold::parse(rule).expect(rule);
     let measured = threshold.measure(&[serde_json::from_value(result).unwrap()], &report, &stats);
-    measured.judge(judge::sides(vec![Side::of_round(report)], None).first(), was_stopped).verdict
+    measured
+        .judge(
+            judge::sides(vec![Side::of_round(report)], None).first(),
+            &judge::Run { was_stopped, ..judge::Run::default() },
+        )
+        .verdict
 }
 
 #[test]

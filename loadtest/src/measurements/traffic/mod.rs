@@ -23,6 +23,7 @@ use ticketing_types::Strategy;
 
 pub(crate) use self::estimate::Estimate;
 pub(crate) use self::estimate::Stock;
+use super::lateness::Lateness;
 
 /// Seats per event.
 pub(crate) const SEATS: u32 = 20;
@@ -38,8 +39,6 @@ const LOAD_MAX: u32 = 100;
 /// The load as a fraction of the shop's peak throughput. It is low because queueing would inflate latencies.
 const TARGET_UTILIZATION: f64 = 1.0 / 3.0;
 
-/// Maximum p95 send lag. A lagging generator sends in bursts, causing more races than the nominal rate would.
-const SEND_LAG_MAX_MS: f64 = 10.0;
 /// The shop counts as overloaded if its p95 latency exceeds both this and ten times the calibration median.
 const OVERLOAD_LATENCY_MIN_MS: f64 = 500.0;
 
@@ -140,8 +139,8 @@ impl Load {
     fn why_behind(self, arrivals: &[Duration], records: &[Record]) -> Option<String> {
         let unserved = arrivals.len() - records.iter().filter(|record| record.answer.is_final()).count();
         let planned_ms = |record: &Record| arrivals[record.index as usize].as_secs_f64() * 1000.0;
-        let send_lag_ms =
-            Percentiles::of(records.iter().map(|record| record.sent_ms - planned_ms(record))).p95;
+        let mut lateness = Lateness::default();
+        records.iter().for_each(|record| lateness.add(record.sent_ms - planned_ms(record)));
         let latency_ms = Percentiles::of(records.iter().map(|record| record.latency_ms)).p95;
 
         if unserved > 0 {
@@ -151,12 +150,8 @@ impl Load {
             ))
         } else if latency_ms > self.latency_max_ms {
             Some(format!("the shop could not keep up: its p95 latency was {latency_ms:.0} ms"))
-        } else if send_lag_ms > SEND_LAG_MAX_MS {
-            Some(format!(
-                "the load test could not keep up: 5 % of its buyers were at least {send_lag_ms:.0} ms late"
-            ))
         } else {
-            None
+            lateness.describe_if_frequent()
         }
     }
 

@@ -3,7 +3,7 @@
 use buyers::{Plan, RoundReport};
 use ticketing_types::plural;
 
-use crate::cli::CommandLine;
+use crate::cli::{Carts, CommandLine};
 use crate::measurements::threshold::Threshold;
 
 /// The number of users in a suggested load. It is also the number of events, because each last seat is
@@ -22,6 +22,7 @@ pub(crate) struct Load {
     pub(crate) double_clicks: u32,
     /// Whether `--throttle-requests` limits the request rate.
     pub(crate) is_throttled: bool,
+    pub(crate) carts: Carts,
 }
 
 /// Flags for a better-sized sale, and the reason for suggesting them.
@@ -64,7 +65,7 @@ impl Advice {
         }
 
         let events = (buyers / BUYERS_PER_EVENT_MIN).min(SUGGESTED_USERS);
-        let capacity = (buyers / 2 / events).min(CAPACITY_MAX);
+        let capacity = (buyers / 2 / events * u64::from(load.carts.min)).min(CAPACITY_MAX);
         Some(Self {
             reason: String::new(),
             flags: vec![("events", events.to_string()), ("capacity", capacity.to_string())],

@@ -20,7 +20,7 @@ struct Forecast {
 pub(crate) fn warning(schedule: &Schedule, plan: &Plan, load: Load) -> Option<Advice> {
     let buyers = Forecast::from_schedule(schedule)?;
     let can_buy_twice = load.double_clicks > 0 && !plan.charge_strategy().never_charges_twice();
-    let tickets_per_buyer = if can_buy_twice { 2 } else { 1 };
+    let tickets_per_buyer = u64::from(load.carts.max) * if can_buy_twice { 2 } else { 1 };
     // Buyers are assigned to the events round-robin.
     let buyers_per_event = buyers.at_most.div_ceil(plan.events.into());
     if buyers_per_event.saturating_mul(tickets_per_buyer) >= plan.capacity.into() {
@@ -45,6 +45,13 @@ impl Forecast {
         }
 
         let length_s = schedule.time?.as_secs_f64();
+        if let Some(rate) = schedule.rate {
+            let expected = f64::from(rate) * length_s;
+            return Some(Self {
+                expected: expected as u64,
+                at_most: (expected + 7.0 * expected.sqrt()) as u64,
+            });
+        }
         let think_time_s = (THINK_TIME_MIN + THINK_TIME_MAX).as_secs_f64() / 2.0;
         let mut expected = 0.0;
         let mut margin = 0.0;

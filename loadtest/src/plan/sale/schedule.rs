@@ -1,7 +1,8 @@
 //! Plans a sale's number of virtual users over time.
 //!
 //! The schedule comes from `--test-plan`, from a script's stages, or from `--users` with the ramp and run
-//! times. By default, 50 users buy for 30 seconds.
+//! times. By default, 50 users buy for 30 seconds. With `--rate`, the users are only a pool that sends the
+//! arriving buyers.
 
 use std::time::Duration;
 
@@ -19,6 +20,9 @@ pub(crate) const THINK_TIME_MAX: Duration = Duration::from_millis(1500);
 /// Maximum user starts over all steps. goose allocates every user before the sale.
 const STARTS_MAX: u64 = 50_000;
 
+/// The users of an open-loop sale can await the responses of this many seconds. Further buyers queue.
+const POOL_SECONDS: u32 = 5;
+const POOL_MIN: u32 = 50;
 /// Users started per second. goose keeps this option as text.
 const DEFAULT_INCREASE_RATE: &str = "10";
 
@@ -38,6 +42,8 @@ pub(crate) struct Schedule {
     pub(crate) steps: Steps,
     /// The limit of `--throttle-requests`.
     pub(crate) throttle_per_s: Option<usize>,
+    /// Buyers per second, in an open-loop sale. `time` is then its `--run-time`.
+    pub(crate) rate: Option<u32>,
 }
 
 impl Schedule {
@@ -58,7 +64,15 @@ impl Schedule {
             Some(&(users, ms)) if users > 0 => Duration::from_millis(ms),
             _ => Duration::ZERO,
         };
-        Self { users_max, time: has_end.then_some(time), ramp_up, buyers: None, steps, throttle_per_s }
+        Self {
+            users_max,
+            time: has_end.then_some(time),
+            ramp_up,
+            buyers: None,
+            steps,
+            throttle_per_s,
+            rate: None,
+        }
     }
 
     /// Derives three steps from `--users` and the related flags: a ramp-up, a plateau and a ramp-down.
@@ -87,8 +101,39 @@ impl Schedule {
                 .map(|iterations| iterations.saturating_mul(users)),
             steps: steps.map(|(users, seconds)| (users as u64, (seconds * 1000.0) as u64)).into(),
             throttle_per_s,
+            rate: None,
         }
     }
+}
+
+/// Returns goose's configuration and the schedule for an open-loop sale.
+pub(crate) fn open_loop(args: &SaleArgs, rate: u32) -> anyhow::Result<(GooseConfiguration, Schedule)> {
+    let mut config = args.goose.clone();
+    let other_flags = [
+        ("test-plan", test_plan(&config)?.is_some()),
+        ("throttle-requests", config.throttle_requests.is_some()),
+        ("co-mitigation", config.co_mitigation.is_some()),
+        ("no-autostart", config.no_autostart),
+    ];
+    let mut flags = ramp_flags(&config).into_iter().chain(other_flags);
+    if let Some((flag, _)) = flags.find(|&(flag, is_set)| is_set && flag != "run-time") {
+        let flag = SaleArgs::flag_as_typed(flag);
+        bail!("with a rate, buyers arrive however many are waiting, so {flag} does not apply: leave it out");
+    }
+
+    let time = take_duration("--run-time", &mut config.run_time)?.filter(|time| !time.is_zero());
+    let users = (rate * POOL_SECONDS).clamp(POOL_MIN, USERS_MAX);
+    // Each user starts at once, and takes buyers in one long transaction until there are no more.
+    config.users = Some(users as usize);
+    config.increase_rate = Some("100000".to_owned());
+    config.iterations = Some(1);
+    let schedule = Schedule {
+        users_max: users.into(),
+        time,
+        rate: Some(rate),
+        ..Schedule::from_steps(Vec::new(), None)
+    };
+    Ok((config, schedule))
 }
 
 /// Merges the script's stages and our defaults into goose's configuration, and enforces the user limits.
@@ -117,19 +162,7 @@ pub(crate) fn apply(args: &SaleArgs, script: Option<&Script>) -> anyhow::Result<
 /// would name `--test-plan` in both cases, and never an alias.
 fn reject_ramp_flags(args: &SaleArgs) -> anyhow::Result<()> {
     let goose = &args.goose;
-    // goose treats zero as unset.
-    let has_time =
-        |time: &Option<String>| time.as_ref().is_some_and(|time| parse::seconds(time) != Ok(Duration::ZERO));
-    let flags = [
-        ("users", goose.users.is_some()),
-        ("run-time", has_time(&goose.run_time)),
-        ("iterations", goose.iterations.is_some_and(|iterations| iterations > 0)),
-        ("increase-time", has_time(&goose.increase_time)),
-        ("increase-rate", goose.increase_rate.is_some()),
-        ("decrease-time", has_time(&goose.decrease_time)),
-        ("decrease-rate", goose.decrease_rate.is_some()),
-    ];
-    let Some((flag, _)) = flags.into_iter().find(|&(_, is_set)| is_set) else { return Ok(()) };
+    let Some((flag, _)) = ramp_flags(goose).into_iter().find(|&(_, is_set)| is_set) else { return Ok(()) };
 
     let flag = SaleArgs::flag_as_typed(flag);
     let source = match &args.script {
@@ -137,6 +170,22 @@ fn reject_ramp_flags(args: &SaleArgs) -> anyhow::Result<()> {
         _ => "the steps of --test-plan".to_owned(),
     };
     bail!("{source} set the number of users and the duration: leave out {flag}, or change them")
+}
+
+/// Returns each flag that shapes a closed-loop sale, and whether it is set.
+fn ramp_flags(goose: &GooseConfiguration) -> [(&'static str, bool); 7] {
+    // goose treats zero as unset.
+    let has_time =
+        |time: &Option<String>| time.as_ref().is_some_and(|time| parse::seconds(time) != Ok(Duration::ZERO));
+    [
+        ("users", goose.users.is_some()),
+        ("run-time", has_time(&goose.run_time)),
+        ("iterations", goose.iterations.is_some_and(|iterations| iterations > 0)),
+        ("increase-time", has_time(&goose.increase_time)),
+        ("increase-rate", goose.increase_rate.is_some()),
+        ("decrease-time", has_time(&goose.decrease_time)),
+        ("decrease-rate", goose.decrease_rate.is_some()),
+    ]
 }
 
 /// Checks the number of concurrent users at each step, and the number of user starts over all steps.

@@ -1,16 +1,16 @@
 //! Parses scripts for `loadtest sale`: TOML files that use [k6](https://k6.io)'s terms. A script defines load
-//! stages and thresholds, and can set the number of events, their capacity, the charge strategy and the
-//! percentage of double clicks. `loadtest/scripts` has examples.
+//! stages and thresholds, or an arrival rate. It can also set the sizes, the strategies to compare, the
+//! charge strategy and the percentage of double clicks. `loadtest/scripts` has examples.
 
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
 use serde::Deserialize;
 use service_kit::file::{self, KIB};
-use ticketing_types::ChargeStrategy;
+use ticketing_types::{ChargeStrategy, Strategy};
 use toml::Value;
 
-use crate::cli::parse;
+use crate::cli::{Carts, parse};
 use crate::measurements::threshold::Threshold;
 
 /// Maximum concurrent virtual users. Each one has its own connection.
@@ -19,10 +19,15 @@ pub(crate) const USERS_MAX: u32 = 5000;
 const SIZE_MAX_KIB: usize = 64;
 
 /// A parsed script. Explicit flags override its optional settings.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Script {
+    #[serde(default)]
     stages: Vec<Stage>,
+    pub(crate) rate: Option<Count<10_000>>,
+    pub(crate) quantity: Option<Seats>,
+    pub(crate) strategies: Option<Vec<Strategy>>,
+    pub(crate) rounds: Option<Count<100>>,
     pub(crate) events: Option<Count<1000>>,
     pub(crate) capacity: Option<Count<1_000_000>>,
     pub(crate) double_clicks: Option<Percent>,
@@ -96,6 +101,19 @@ impl TryFrom<Value> for Percent {
     }
 }
 
+/// The seats per purchase, written as `2` or `"1-4"`.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(try_from = "Value")]
+pub(crate) struct Seats(pub(crate) Carts);
+
+impl TryFrom<Value> for Seats {
+    type Error = String;
+
+    fn try_from(value: Value) -> Result<Self, String> {
+        value_to_text(value).parse().map(Self)
+    }
+}
+
 /// Converts a value to text, so that quoted and unquoted numbers parse alike.
 fn value_to_text(value: Value) -> String {
     match value {
@@ -126,7 +144,14 @@ impl Script {
             let line = text.bytes().take(offset).filter(|&byte| byte == b'\n').count() + 1;
             anyhow!("line {line}: {:.300}", error.message())
         })?;
-        ensure!(script.stages.iter().any(|stage| stage.target.0 > 0), "no stage has virtual users");
+        match script.rate {
+            Some(_) => ensure!(script.stages.is_empty(), "it has both `stages` and a `rate`: remove one"),
+            None => ensure!(
+                script.stages.iter().any(|stage| stage.target.0 > 0),
+                "no stage has virtual users: add `stages` or a `rate`"
+            ),
+        }
+        ensure!(script.strategies.as_ref().is_none_or(|list| !list.is_empty()), "`strategies` is empty");
         Ok(script)
     }
 
@@ -258,7 +283,7 @@ mod tests {
 
     #[test]
     fn a_script_without_users_or_with_too_many_is_rejected() {
-        assert!(parse_error("").contains("missing field `stages`"));
+        assert!(parse_error("").contains("add `stages` or a `rate`"));
         assert!(parse_error("stages = []").contains("no stage has virtual users"));
         let error = parse_error("stages = [{ duration = '10s', target = 1000000000 }]");
         assert!(error.contains("1000000000 virtual users are too many: at most 5000"), "{error}");

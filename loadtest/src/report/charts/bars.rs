@@ -1,12 +1,14 @@
-//! The bar charts for the `last-tickets` experiment, with one bar per strategy.
+//! The bar charts for the `last-tickets` experiment and for a sale's costs, with one bar per strategy.
 
-use buyers::stats::ServedWithin;
+use buyers::stats::{Percentiles, ServedWithin};
 use buyers::{LockTimings, SideReport, Verdict};
 use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{Strategy, plural};
 
 use super::axis::Axis;
 use crate::measurements::comparison::side_name;
+use crate::measurements::costs::Cost;
+use crate::measurements::stats::time;
 
 /// A chart of stacked bars, which `templates/charts.html` renders.
 pub(crate) struct Chart {
@@ -103,6 +105,28 @@ impl Chart {
             note,
             legend: &["median", "p95", "p99"],
             axis: axis("milliseconds after the buyer's click", &bars),
+            bars,
+        }
+    }
+
+    /// Charts each strategy's time to a ticket in a sale.
+    pub(crate) fn ticket_times(costs: &[Cost]) -> Self {
+        let bars = costs.iter().filter_map(|cost| {
+            let Percentiles { p50, p95, p99, .. } = cost.ticket_ms?;
+            let words = format!("{} ms", [p50, p95, p99].map(time).join(", "));
+            Some(Bar {
+                name: cost.strategy.name(),
+                segments: vec![p50, p95 - p50, p99 - p95],
+                words,
+                is_endless: false,
+            })
+        });
+        let bars: Vec<_> = bars.collect();
+        Self {
+            title: "Time to a ticket",
+            note: "The medians over the rounds.".to_owned(),
+            legend: &["median", "p95", "p99"],
+            axis: axis("milliseconds after the buyer's arrival", &bars),
             bars,
         }
     }

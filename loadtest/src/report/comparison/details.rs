@@ -7,9 +7,9 @@ use buyers::{LockTimings, RoundReport, SideReport, Verdict};
 use service_kit::table_of_numbers;
 
 use super::cells::refused_writes;
-use crate::cli::CommandLine;
 use crate::experiment::Experiment;
 use crate::explain::comparison::damage::range;
+use crate::explain::suggested_command::SuggestedCommand;
 use crate::measurements::comparison::ExperimentReport;
 use crate::report::wrap::wrap;
 
@@ -55,7 +55,7 @@ pub(crate) fn experiment(report: &ExperimentReport) -> String {
 
 /// Formats each strategy's counts, verdict reasons, throughput and timings.
 pub(crate) fn table(strategies: &[SideReport]) -> String {
-    format!("{}\n{}{}", counts_table("strategy", strategies), speed_table(strategies), cost_note(strategies))
+    format!("{}\n{}", counts_table("strategy", strategies), speed_table(strategies))
 }
 
 /// Formats each side's verdict and counts. A side that did not pass, or left buyers unserved, also
@@ -101,7 +101,7 @@ fn list_refused_writes(sides: &[SideReport], service: &str) -> String {
 }
 
 /// Bottom-aligns a one-line header in the two-line header row.
-fn two_lines(header: &str) -> String {
+pub(crate) fn two_lines(header: &str) -> String {
     if header.contains('\n') { header.to_owned() } else { format!("\n{header}") }
 }
 
@@ -149,19 +149,15 @@ fn milliseconds(time: Option<f64>) -> String {
 }
 
 /// Warns against comparing the speeds, if there are several: a burst is short, and mostly gets "sold out".
-fn cost_note(strategies: &[SideReport]) -> String {
+pub(crate) fn cost_note(strategies: &[SideReport], cost: &SuggestedCommand) -> String {
     if strategies.iter().filter(|report| report.verdict != Verdict::Skipped).count() < 2 {
         return String::new();
     }
     format!(
-        "These rates do not show a lock's cost. To measure it, use a release build of:\n  {}\n",
-        cost_command()
+        "These rates do not show a lock's cost.\n{}  {}\n",
+        wrap(&format!("{}:", cost.purpose), 0),
+        cost.command
     )
-}
-
-/// Returns the command that benchmarks the lock against a conditional update.
-pub(super) fn cost_command() -> CommandLine {
-    CommandLine::new("throughput").with("strategies", "raft,atomic").with("charge-strategy", "unique")
 }
 
 #[cfg(test)]
@@ -201,13 +197,9 @@ mod tests {
     }
 
     #[test]
-    fn several_speeds_get_no_ratio_but_the_command_that_measures_one() {
+    fn several_speeds_get_no_ratio() {
         let speeds = [(Strategy::None, 1.0), (Strategy::Raft, 300.0), (Strategy::Atomic, 400.0)];
         let table = table(&speeds.map(|(name, speed)| report(name, speed)));
         assert!(!table.contains('×'), "{table}");
-        assert!(
-            table.ends_with(" throughput --strategies 'raft,atomic' --charge-strategy unique\n"),
-            "{table}"
-        );
     }
 }

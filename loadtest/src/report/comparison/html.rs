@@ -4,13 +4,12 @@
 
 use askama::Template;
 use buyers::Verdict;
-use buyers::judge::Kind;
 
 use super::cells::refused_writes;
-use super::details::cost_command;
 use super::summary::Summary;
 use crate::experiment::Experiment;
 use crate::explain::conclusion::Conclusion;
+use crate::explain::suggested_command::SuggestedCommand;
 use crate::measurements::comparison::{Comparison, ExperimentReport, side_name};
 use crate::measurements::timeline::Timeline;
 use crate::report::charts::bars::Chart;
@@ -24,6 +23,8 @@ use crate::report::style::{class_of, sheet};
 struct Page<'a> {
     comparison: &'a Comparison,
     conclusion: &'a Conclusion,
+    /// The command that measures the protections' costs.
+    cost: &'a SuggestedCommand,
     scoreboard: Vec<Row>,
     /// The verdict, already rendered as HTML.
     banner: String,
@@ -37,7 +38,7 @@ struct Page<'a> {
 }
 
 /// Renders the whole page.
-pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
+pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion, cost: &SuggestedCommand) -> String {
     let measured_strategies: Vec<_> =
         comparison.strategies().filter(|strategy| !strategy.rounds.is_empty()).collect();
 
@@ -49,10 +50,10 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     let page = Page {
         comparison,
         conclusion,
+        cost,
         scoreboard: scoreboard::of_comparison(&comparison.experiments),
         experiments,
-        // Each experiment has its own section, so the banner names only those that prevent a pass.
-        banner: conclusion.html(note, |check| check.kind != Kind::Audit || check.verdict.is_problem()),
+        banner: conclusion.html_of_problems(note),
         summary: Summary::of(&comparison.experiments),
         sold: Chart::sold(&measured_strategies),
         lock_price: Chart::lock_price(&measured_strategies),
@@ -82,13 +83,14 @@ mod tests {
             version: "<script>".to_owned(),
             profiles: Profiles::with_shop("demo".to_owned()),
             machine: service_kit::Machine::describe(),
+            shop: String::new(),
             settings: "<script>".to_owned(),
             surroundings: Default::default(),
             experiments: Vec::new(),
             timelines: Vec::new(),
         };
 
-        let page = page(&comparison, &Conclusion::incomplete(None, "<script>"));
+        let page = page(&comparison, &Conclusion::incomplete(None, "<script>"), &Default::default());
         assert_eq!(page.matches("<script").count(), 0);
 
         // The version, the settings and the reason each appear once.

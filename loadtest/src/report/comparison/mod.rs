@@ -15,6 +15,7 @@ use super::colors::Colors;
 use super::host_path::host_path;
 use super::reserved_files::{Format, ReportFile};
 use crate::explain::conclusion::Conclusion;
+use crate::explain::suggested_command::SuggestedCommand;
 use crate::measurements::comparison::Comparison;
 
 /// The content of `report.json`.
@@ -55,10 +56,14 @@ pub(crate) fn files(folder: &Path) -> [ReportFile; 2] {
 }
 
 /// Renders the contents of [`files`], in the same order.
-pub(crate) fn contents(comparison: &Comparison, conclusion: &Conclusion) -> anyhow::Result<[String; 2]> {
+pub(crate) fn contents(
+    comparison: &Comparison,
+    conclusion: &Conclusion,
+    cost: &SuggestedCommand,
+) -> anyhow::Result<[String; 2]> {
     let report = Report { result: conclusion, comparison };
     let json = serde_json::to_string_pretty(&report).context("cannot write the report as JSON")?;
-    Ok([json, html::page(comparison, conclusion)])
+    Ok([json, html::page(comparison, conclusion, cost)])
 }
 
 #[cfg(test)]

@@ -169,7 +169,10 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
 
         // Only the banner of a pass says that the protections held.
         if conclusion.verdict.is_problem() {
-            assert!(!html::page(&comparison, &conclusion).contains("protections held"), "{text}");
+            assert!(
+                !html::page(&comparison, &conclusion, &Default::default()).contains("protections held"),
+                "{text}"
+            );
         }
 
         // The summary fits one screen, but never at the cost of a warning.

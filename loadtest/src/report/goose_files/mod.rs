@@ -25,6 +25,7 @@ pub(crate) use self::rates::TableCorrector;
 use super::reserved_files::{self, Format, ReportFile};
 use super::single_run::RunReport;
 use crate::explain::conclusion::Conclusion;
+use crate::measurements::costs::Costs;
 use crate::measurements::stats::RunStats;
 use crate::send::runner;
 
@@ -132,9 +133,10 @@ impl GooseReports {
         };
 
         let reports = Self::take_over(&mut config).await?;
-        let contents = match RunStats::from_report(&report) {
-            Some(stats) => reports.contents(&report, &stats, &conclusion),
-            None => vec![None; reports.files.len()],
+        let contents = match (RunStats::from_report(&report), Costs::deserialize(&report)) {
+            (Some(stats), _) => reports.contents(&report, &stats, &conclusion),
+            (None, Ok(costs)) => costs.render(&reports.files, &conclusion),
+            (None, Err(_)) => vec![None; reports.files.len()],
         };
         reserved_files::write(&reports.files, &conclusion, contents)
     }

@@ -14,7 +14,7 @@ async fn a_sale_counts_its_unserved_buyers_and_names_the_cause() {
     // (problem slug of the 503 that every second buyer gets, the cause in the summary)
     let cases = [
         ("overloaded", "the shop was too busy. The machine was too slow"),
-        ("lock-unavailable", "the lock cluster did not reach a quorum in time. The shop's log"),
+        ("lock-unavailable", "the shop did not reach a lock quorum in time. The shop's log"),
     ];
 
     for_each_concurrent(cases, async |(slug, cause)| {

@@ -44,7 +44,7 @@ async fn the_report_lists_chosen_strategies_and_charts_no_cost_of_a_single_safe_
     let page = read_page(dir.path());
     assert!(page.contains("<code>none</code><td>No protection: shows the race condition<td>15\n"));
     assert!(!page.contains("What does a protection cost?"));
-    assert!(page.contains(" throughput --strategies &#39;raft,atomic&#39; --charge-strategy unique</code>"));
+    assert!(page.contains(" --strategies &#39;none,raft&#39; --rate 100 --events 1 "));
 }
 
 #[tokio::test]

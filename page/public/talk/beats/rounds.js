@@ -107,7 +107,7 @@ export const oversold = {
       expect(sold > SALE.capacity, NO_RACE);
     },
     async (shop, facts) =>
-      expect(lookOf(await play(shop, (facts.safe = {}), { ...SALE, strategy: LOCK_ALONE })) === "good"),
+      expect((await play(shop, (facts.safe = {}), { ...SALE, strategy: LOCK_ALONE })).verdict === "pass"),
   ],
   retryFrom: (frame) => frame,
   draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), weak), hall(t("With the lock"), safe)),
@@ -137,7 +137,7 @@ export const doubleClick = {
       await reveal(twice ? 1 : 0);
       expect(twice, NO_RACE);
     },
-    async (shop, facts) => expect(lookOf(await clickTwice(shop, (facts.safe = {}), LOCK_ALONE)) === "good"),
+    async (shop, facts) => expect((await clickTwice(shop, (facts.safe = {}), LOCK_ALONE)).verdict === "pass"),
   ],
   retryFrom: (frame) => frame,
   draw: ({ weak, safe }) => drawPair(cards(t("Without the lock"), weak), cards(t("With the lock"), safe)),

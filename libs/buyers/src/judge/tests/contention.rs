@@ -66,12 +66,15 @@ fn a_double_click_counts_only_if_its_clicks_overlap_and_one_gets_a_ticket() {
     let sold_out = answer(409, "sold-out");
     let in_progress = answer(409, "purchase-in-progress");
     let busy = answer(503, "busy");
+    let replay = PurchaseResponse { replayed: true, ..sale.clone() };
 
     // Buyer 0 sends the first request at 0 ms.
     let cases = [
         // (both responses, buyer of the second request, when it is sent, expected double clicks)
         ([&sale, &sale], 0, 9, 1),
         ([&in_progress, &sale], 0, 0, 1),
+        ([&replay, &sale], 0, 0, 1),
+        ([&replay, &replay], 0, 0, 0),
         ([&sale, &sale], 0, 10, 0),
         ([&sale, &sale], 1, 0, 0),
         ([&sale, &busy], 0, 0, 0),
@@ -140,7 +143,6 @@ fn carts_compete_only_if_they_fit_separately_but_not_together() {
 #[test]
 fn a_purchase_does_not_compete_with_its_own_repeat() {
     let plan = Plan { capacity: 1, ..Plan::new(RunId::named("a"), Strategy::Raft) };
-    // A script's responses do not say whether they are replays.
     for (second_id, expected) in [("p-1", 0), ("p-2", 1)] {
         let sale = |id| PurchaseResponse { purchase_id: PurchaseId::parse(id).ok(), ..answer(201, None) };
         let records = vec![record(&plan, 0, 0, sale("p-1")), record(&plan, 0, 1, sale(second_id))];
@@ -150,12 +152,36 @@ fn a_purchase_does_not_compete_with_its_own_repeat() {
 
 #[test]
 fn the_last_seats_of_an_earlier_event_are_those_that_it_had_left() {
-    for (sold_before, returned, expected) in [(98, 0, 1), (0, 0, 0), (98, 2, 0)] {
+    for (sold_before, returned, expected) in [(98, 0, 1), (0, 0, 0), (98, 2, 1)] {
         let mut evidence = correct_round(Strategy::Raft);
         evidence.plan.capacity = 100;
         let before = Baseline::Audited(Box::new(audit(&evidence.plan, sold_before)));
         let after = AuditReport { returned, ..audit(&evidence.plan, sold_before + 2) };
         evidence.events = Some(vec![AuditedEvent { before, after }]);
         assert_eq!(Contention::of(&evidence).last_seats, expected);
+    }
+}
+
+#[test]
+fn buyers_compete_only_for_a_seat_that_is_free_and_that_one_of_them_gets() {
+    let plan = Plan { capacity: 1, ..Plan::new(RunId::named("a"), Strategy::Raft) };
+    // (when each buyer sends and whether it gets the seat, returned seats, expected). A request takes 10 ms.
+    let cases: [(&[_], _, _); _] = [
+        (&[(0, true), (1, false)], 1, 1),
+        (&[(0, true), (20, true), (21, false)], 1, 1),
+        (&[(0, true), (20, false), (21, false), (40, true)], 1, 0),
+        // Two carts fail for another event's seats.
+        (&[(0, false), (1, false), (20, true)], 0, 0),
+    ];
+    for (buyers, returned, expected) in cases {
+        let records = (0..).zip(buyers).map(|(buyer, &(sent_ms, has_seat))| {
+            let answer = if has_seat { answer(201, None) } else { answer(409, Some("sold-out")) };
+            record(&plan, buyer, sent_ms, answer)
+        });
+        let evidence = Evidence {
+            events: new_events([AuditReport { event_id: plan.event_id(0), returned, ..audit(&plan, 0) }]),
+            ..Evidence::new(&plan, Race::LastSeat, Burst::of(records.collect()))
+        };
+        assert_eq!(Contention::of(&evidence).last_seats, expected, "{buyers:?}");
     }
 }

@@ -61,3 +61,31 @@ fn unprotected_money_prevents_a_pass_only_if_a_request_was_repeated() {
     evidence.burst.add(second_click);
     assert_eq!(round(&evidence).verdict, Untested);
 }
+
+#[test]
+fn only_the_lock_alone_may_lose_a_released_seat() {
+    // (strategy, declined cards, the counter's error, expected)
+    let cases = [
+        (Strategy::RaftUnfenced, 1, -1, Damage),
+        (Strategy::RaftUnfenced, 1, 1, Fail),
+        (Strategy::RaftUnfenced, 0, -1, Fail),
+        (Strategy::Raft, 1, -1, Fail),
+    ];
+    for (strategy, declined, error, expected) in cases {
+        let mut evidence = correct_round(strategy);
+        evidence.lost_locks = LockCounters::SERVICES.map(|service| (service, 0)).into();
+        violate_invariant(&mut evidence, I1);
+        let audit = first_audit(&mut evidence);
+        audit.purchases.declined = declined;
+        audit.available = audit.capacity - audit.held - audit.sold + error;
+        assert_eq!(round(&evidence).verdict, expected, "{strategy}, {declined}, {error}");
+    }
+}
+
+#[test]
+fn unprotected_money_does_not_excuse_a_lost_purchase_that_was_sent_once() {
+    let mut evidence = correct_round(Strategy::Raft);
+    evidence.plan.charge_strategy = Some(ChargeStrategy::None);
+    evidence.kept.lost.push("p-1".into());
+    assert_eq!(round(&evidence).verdict, Fail);
+}

@@ -40,7 +40,7 @@ fn judge(parts: &[Verdict], threshold: Option<Threshold>, settings: Run<'_>) -> 
 
 #[test]
 fn the_exit_status_reflects_the_worst_verdict_and_0_needs_evidence() {
-    use Metric::{DoubleCharged, Other, Oversold, Script, ScriptLatency};
+    use Metric::{DoubleCharged, Other, Oversold, Script};
     use Reading::{Met, Missed, NoSamples, Unmeasured};
     let cases: [(&[_], _, _); _] = [
         (&[Pass, Damage, Skipped, Untested], None, (Pass, 0)),
@@ -51,14 +51,10 @@ fn the_exit_status_reflects_the_worst_verdict_and_0_needs_evidence() {
         (&[Pass], Some((Other, Missed)), (Fail, 4)),
         (&[Untested], Some((Other, Missed)), (Fail, 4)),
         (&[Damage], Some((Oversold, Missed)), (Fail, 4)),
-        // A script's limits are meant for the strategies that guarantee them.
-        (&[Damage], Some((Script, Missed)), (Damage, 0)),
-        (&[Pass], Some((Script, Missed)), (Fail, 4)),
         // Something must have been tested.
         (&[Untested, Skipped], None, (Untested, 2)),
         (&[Untested, Damage], None, (Damage, 0)),
         (&[Untested], Some((Other, Met)), (Untested, 0)),
-        (&[Untested], Some((ScriptLatency, Met)), (Untested, 0)),
         (&[Untested], Some((Script, Met)), (Untested, 2)),
         // So must each threshold.
         (&[Pass], Some((Oversold, Met)), (Pass, 0)),
@@ -70,6 +66,21 @@ fn the_exit_status_reflects_the_worst_verdict_and_0_needs_evidence() {
         let threshold = limit.map(|(metric, reading)| threshold(metric, reading));
         assert_eq!(judge(parts, threshold, Run::default()), expected, "{parts:?}, {limit:?}");
     }
+}
+
+#[test]
+fn a_shared_threshold_is_meant_for_the_strategies_without_expected_damage() {
+    let shared = || Run { shares_thresholds: true, ..Run::default() };
+    let missed = || Some(threshold(Metric::Other, Reading::Missed));
+    assert_eq!(judge(&[Damage], missed(), shared()), (Damage, 0));
+    assert_eq!(judge(&[Pass], missed(), shared()), (Fail, 4));
+}
+
+#[test]
+fn a_late_load_generator_makes_a_run_unknown_unless_it_has_a_violation() {
+    let late = || Run { lateness: Some("late".into()), ..Run::default() };
+    assert_eq!(judge(&[Damage], Some(threshold(Metric::Other, Reading::Missed)), late()), (Unknown, 2));
+    assert_eq!(judge(&[Fail], None, late()), (Fail, 1));
 }
 
 #[test]
@@ -147,4 +158,14 @@ fn the_luck_of_a_side_without_a_guarantee_neither_passes_nor_holds_back_its_expe
     assert_eq!(experiment(&[lucky(), lucky()]), Untested);
     assert_eq!(experiment(&[lucky(), side(rounds_with(&[Damage]))]), Damage);
     assert_eq!(experiment(&[lucky(), side(rounds_with(&[Pass]))]), Pass);
+}
+
+#[test]
+fn contested_seats_count_as_a_test_even_if_the_money_had_no_guarantee() {
+    let mut evidence = correct_round(Strategy::Raft);
+    evidence.plan.payment_key = Some(ticketing_types::PaymentKey::Fresh);
+    let sides = [side(vec![round(&evidence)])];
+    let part = Part { name: String::new(), summary: String::new(), sides: &sides, thresholds: Vec::new() };
+    let result = run(Run { parts: vec![part], ..Run::default() });
+    assert_eq!((result.verdict, result.exit_status), (Untested, 0));
 }

@@ -36,10 +36,7 @@ use crate::target::Target;
 
 const REPORT_NAME: &str = "script.json";
 
-/// A script may race for seats or for money, so any damage shows that it tests something.
-const CONTROL: Control = Control { setting: "none", no_damage: "there was no damage", rates: None };
-
-/// Returns the report's file, unless `script` is no k6 script.
+/// Returns the report's file, unless `script` is not a k6 script.
 pub(super) fn report_file(args: &CompareArgs, script: &Path) -> anyhow::Result<ReportFile> {
     ensure!(script.is_file(), "cannot read {}: the script must be an existing file", script.display());
     ensure!(
@@ -65,10 +62,12 @@ pub(super) async fn compare(
             errln!("round {round}/{} {strategy}", args.rounds);
             let target = Target::open(&args.shop).await?;
             let run = run_and_audit(args, &target.shop, script, strategy);
-            results.push(health_probe::watch(&target, &mut surroundings, run).await?);
+            let (side, observed) = health_probe::watch(&target, &mut surroundings, run).await?;
+            target.close(side.rounds.first().map_or(Verdict::Skipped, |round| round.verdict)).await;
+            results.push((side, observed));
         }
         let (sides, observed): (_, Vec<_>) = results.into_iter().unzip();
-        let sides = judge::sides(sides, Some(CONTROL)).into_iter();
+        let sides = judge::sides(sides, Some(Control::ANY_DAMAGE)).into_iter();
         runs.extend(sides.zip(observed).map(|(side, observed)| ScriptRun::new(side, observed)));
 
         // Each round starts with a different strategy.
@@ -85,11 +84,10 @@ pub(super) async fn compare(
         }
     };
     let parts = runs.iter().map(ScriptRun::part).collect();
-    let verdict = judge::run(judge::Run { parts, ..judge::Run::default() });
+    let verdict = judge::run(judge::Run { parts, shares_thresholds: true, ..judge::Run::default() });
     let caveats = script::caveats(&runs, surroundings);
     let explanation = script::explanation(&runs, &caveats, args.command_line().with_reports_in(&args.out));
     let conclusion = Conclusion::explained(verdict, explanation, &caveats);
-    out!("\n{}\n{}{}", conclusion.explanation_text(), table(&runs), report::wrap(&charge_note, 0));
 
     // Each run's checks end with its audit.
     let checks_by_run = conclusion.checks.split_inclusive(|check| check.kind == Kind::Audit);
@@ -97,6 +95,7 @@ pub(super) async fn compare(
         run.checks = checks.to_vec();
         run.result = Some(Conclusion { checks: Vec::new(), ..conclusion.clone() });
     }
+    out!("\n{}\n{}{}", conclusion.explanation_text(), table(&runs), report::wrap(&charge_note, 0));
     reserved.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
     outln!("The audits are in {}.", report::host_path(&args.out.join(REPORT_NAME)).display());
     out!("\n{}", conclusion.text());
@@ -118,7 +117,7 @@ async fn run_and_audit(
         ..Plan::new(RunId::fresh(), strategy)
     };
     if let Err(error) = shop.probe(&plan).await {
-        let unavailable = Some(super::rounds::unavailable_reason(error)?);
+        let unavailable = Some(error.into_skip_reason()?);
         let side = Side { setting: strategy.name(), strategy, rounds: Vec::new(), unavailable };
         return Ok((side, Observed::default()));
     }
@@ -205,11 +204,12 @@ fn table(runs: &[ScriptRun]) -> String {
                 }
                 None => row.extend(["?"; 4].map(str::to_owned)),
             }
-            let has_thresholds = !run.thresholds.is_empty();
-            let thresholds = match (run.script_passed, has_thresholds) {
-                (false, _) => "missed",
-                (true, true) => "met",
-                (true, false) => "none",
+            let verdicts = run.checks.iter().filter(|it| it.kind == Kind::Threshold).map(|it| it.verdict);
+            let thresholds = match verdicts.max_by_key(|&verdict| (verdict != Verdict::Pass, verdict)) {
+                None => "none",
+                Some(Verdict::Pass) => "met",
+                Some(Verdict::Untested) => "untested",
+                Some(_) => "missed",
             };
             row.push(thresholds.to_owned());
         }

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use buyers::{Burst, Evidence, Order, Plan, PurchaseResponse, Race, Record};
 use goose_k6::{Hook, Request};
-use reqwest::header::HeaderValue;
+use reqwest::header::{HeaderMap, HeaderValue};
 use reqwest::{Method, StatusCode, Url};
 use serde::Deserialize;
 use service_kit::extract;
@@ -158,18 +158,17 @@ impl Hook for RequestWatcher {
         seen.in_flight.entry(hash).or_default().push_back(record);
     }
 
-    fn after(&self, _request: &Request, _status: u16) {}
-
     fn reads_body(&self, request: &Request) -> bool {
         self.is_for_shop(request) && (is_post(request, Order::PATH) || is_post(request, EVENTS_PATH))
     }
 
-    fn after_body(&self, request: &Request, status: u16, body: &[u8]) {
+    fn after(&self, request: &Request, status: u16, headers: &HeaderMap, body: &[u8]) {
         if is_post(request, Order::PATH) {
             let answer = if status == NO_RESPONSE {
                 PurchaseResponse::default()
             } else {
-                PurchaseResponse::parse(status, false, None, body)
+                let replayed = headers.get(header::IDEMPOTENT_REPLAYED).is_some_and(|value| value == "true");
+                PurchaseResponse::parse(status, replayed, None, body)
             };
             for ticket in &answer.tickets {
                 self.events.after_sale(ticket.event_id.clone());
@@ -185,7 +184,8 @@ impl Hook for RequestWatcher {
 
 impl Observations {
     fn hash_of(&self, purchase: &Request) -> u64 {
-        self.numbers.hasher().hash_one((purchase.headers.get(header::IDEMPOTENCY_KEY), &purchase.body))
+        let body = serde_json::from_slice::<serde_json::Value>(&purchase.body).ok();
+        self.numbers.hasher().hash_one((purchase.headers.get(header::IDEMPOTENCY_KEY), body))
     }
 
     /// Gives the oldest unanswered request of this purchase its response.

@@ -2,7 +2,7 @@
 //!
 //! A table shows the *damage* (oversold seats or extra charges) under four protections. A *side*, which is
 //! one variant of an experiment, fills one cell. If the user chose its strategy, or it has no column, it gets
-//! a line of its own instead. `text` formats the summary for a terminal.
+//! its own line instead. `text` formats the summary for a terminal.
 
 mod text;
 

@@ -1,0 +1,227 @@
+//! Explains the table of `loadtest sale --strategies`. It claims a difference only if the rounds show one.
+
+use buyers::{SideReport, Verdict};
+use service_kit::Machine;
+use ticketing_types::plural;
+
+use super::caveats::{Caveats, list};
+use super::comparison::damage::range;
+use super::explanation::{Explanation, truncate_reason};
+use crate::measurements::build_profiles::Profiles;
+use crate::measurements::costs::{Cost, Costs, RoundCost};
+use crate::measurements::stats::time;
+use crate::measurements::surroundings::Surroundings;
+use crate::plan::sale::Settings;
+
+pub(crate) fn describe_settings(settings: &Settings, shop: &str, profiles: &Profiles) -> String {
+    let charge_strategy = settings.plan.charge_strategy();
+    format!(
+        "It ran on {shop}, with the charge strategy {charge_strategy}. {profiles} {}.",
+        Machine::describe()
+    )
+}
+
+pub(crate) fn caveats(
+    sides: &[SideReport],
+    surroundings: Surroundings,
+    lateness: Option<String>,
+    profiles: &Profiles,
+) -> Caveats {
+    let untested = sides.iter().filter(|side| !side.verdict.is_tested());
+    let untested = untested.map(|side| format!("the strategy {}", side.name)).collect();
+    let mut caveats = Caveats {
+        surroundings,
+        untested,
+        lateness,
+        is_debug_build: profiles.is_debug_shop(),
+        ..Caveats::default()
+    };
+    sides.iter().flat_map(|side| &side.rounds).for_each(|round| caveats.add_buyers_of(round));
+    caveats
+}
+
+impl Costs {
+    /// Returns the table's caption, and the sentences below it.
+    pub(crate) fn explanation(
+        &self,
+        settings: &Settings,
+        shop: &str,
+        sides: &[SideReport],
+        caveats: &Caveats,
+    ) -> Explanation {
+        let Settings { plan, load, schedule, rounds, .. } = settings;
+        let buyers = match schedule.rate {
+            Some(rate) => format!("{} a second", plural(rate, "buyer")),
+            None => plural(load.users_max, "user"),
+        };
+        let seats = plural(plan.events * plan.capacity, "seat");
+        let events = if plan.events > 1 { format!(" in {} events", plan.events) } else { String::new() };
+        let shop = shop.trim_start_matches("a new shop on ");
+        let caption = format!(
+            "{buyers} want {} of {seats}{events}, on {shop}. {}.",
+            load.carts,
+            plural(rounds, "round")
+        );
+
+        let mut why = Vec::new();
+        if caveats.lateness.is_none() {
+            why.extend(self.compare_medians());
+        }
+        let all_rounds = self.strategies.iter().flat_map(|cost| &cost.rounds);
+        if all_rounds.clone().next().is_some() {
+            why.push(format!(
+                "The times are medians over the rounds, for the {} who came before demand passed the seats.",
+                plural(range(all_rounds.map(|round| round.timed_buyers as i64)), "buyer")
+            ));
+        }
+        if caveats.is_debug_build {
+            why.push("The shop is a debug build, so its times mean little. Build with --release.".to_owned());
+        }
+        for (side, cost) in sides.iter().zip(&self.strategies) {
+            why.extend(cost.describe_other_damage());
+            if !matches!(side.verdict, Verdict::Pass | Verdict::Damage) {
+                why.push(format!(
+                    "{} ({}): {}.",
+                    side.verdict.name(),
+                    side.name,
+                    truncate_reason(&side.reason)
+                ));
+            }
+        }
+        Explanation::new(caption, caveats, why, None)
+    }
+
+    /// Compares each strategy with the first one that passed, or else with the first one.
+    fn compare_medians(&self) -> Option<String> {
+        // A shop that turns buyers away looks faster than it is.
+        let timed = self.strategies.iter().filter_map(|cost| Some((cost, cost.ticket_ms?.p50)));
+        let (mut served, overloaded): (Vec<_>, Vec<_>) = timed.partition(|(cost, _)| cost.unserved == 0);
+        let names = |costs: &[(&Cost, f64)]| {
+            list(&costs.iter().map(|(cost, _)| cost.strategy.to_string()).collect::<Vec<_>>())
+        };
+
+        let mut sentences = Vec::new();
+        if served.len() > 1 {
+            let first_pass = served.iter().position(|(cost, _)| cost.verdict == Verdict::Pass);
+            let (base, base_ms) = served.remove(first_pass.unwrap_or(0));
+            let differs = |(cost, _): &(&Cost, f64)| cost.clearly_differs_from(base, served.len());
+            let (different, alike): (Vec<_>, Vec<_>) = served.iter().copied().partition(differs);
+            for (cost, ms) in different {
+                let (slow, fast) = if ms > base_ms { (cost, base) } else { (base, cost) };
+                let added = time((ms - base_ms).abs());
+                sentences.push(format!("{} adds {added} ms to {}'s median.", slow.strategy, fast.strategy));
+            }
+            let verb = if alike.len() == 1 { "does" } else { "do" };
+            if base.rounds.len() == 1 {
+                sentences.push("One round cannot show a difference: raise --rounds.".to_owned());
+            } else if !alike.is_empty() {
+                sentences.push(format!(
+                    "{} {verb} not clearly differ from {}.",
+                    names(&alike),
+                    base.strategy
+                ));
+            }
+        }
+        if !overloaded.is_empty() {
+            sentences.push(format!("Not compared, for lack of served buyers: {}.", names(&overloaded)));
+        }
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+}
+
+impl Cost {
+    /// Describes the damage that the table has no column for.
+    fn describe_other_damage(&self) -> Option<String> {
+        let amount = |count: fn(&RoundCost) -> i64, noun| {
+            let counts = self.rounds.iter().map(count);
+            counts.clone().any(|count| count > 0).then(|| plural(range(counts), noun))
+        };
+        let offered =
+            amount(|round| round.sold_but_offered, "sold seat").map(|it| format!("still offered {it}"));
+        let charges =
+            amount(|round| round.double_charged.unwrap_or(0), "extra charge").map(|it| format!("made {it}"));
+        let damage: Vec<_> = offered.into_iter().chain(charges).collect();
+        (!damage.is_empty()).then(|| format!("With {}, the shop {}.", self.strategy, list(&damage)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use buyers::stats::Percentiles;
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+    use ticketing_types::Strategy;
+
+    use super::*;
+    use crate::explain::caveats::test_support::empty_side;
+
+    /// Returns a passing strategy whose rounds have these medians.
+    fn cost(strategy: Strategy, medians_ms: impl Iterator<Item = f64>) -> Cost {
+        let round = |ms| RoundCost {
+            oversold: Some(0),
+            double_charged: Some(0),
+            sold_but_offered: 0,
+            timed_buyers: 800,
+            ticket_ms: Some(Percentiles::of([ms])),
+        };
+        let side = SideReport { verdict: Verdict::Pass, ..empty_side(strategy, "") };
+        Cost::new(&side, medians_ms.map(round).collect())
+    }
+
+    fn sentences(strategies: Vec<Cost>) -> String {
+        Costs { strategies, command: String::new(), settings: String::new() }.compare_medians().unwrap()
+    }
+
+    /// Generates a table whose last strategy is `added_ms` slower. Rounds have noise of up to 30 %, a drift that
+    /// all strategies share, and sometimes a stall.
+    fn random_table(seed: u64, sides: usize, rounds: usize, added_ms: f64) -> String {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let noise = rng.random_range(0.01..0.3);
+        let drift: Vec<f64> = (0..rounds).map(|_| 1.0 + rng.random_range(0.0..0.05)).collect();
+        let stall_chance = if added_ms == 0.0 { 0.05 } else { 0.0 };
+        let costs = Strategy::ALL[..sides].iter().enumerate().map(|(index, &strategy)| {
+            let base_ms = if index == sides - 1 { 5.0 + added_ms } else { 5.0 };
+            let medians = drift.iter().map(|drift| {
+                let stall = if rng.random_bool(stall_chance) { 3.0 } else { 1.0 };
+                base_ms * drift * stall * (1.0 + noise * (rng.random::<f64>() - rng.random::<f64>()))
+            });
+            cost(strategy, medians)
+        });
+        sentences(costs.collect())
+    }
+
+    #[test]
+    fn at_most_5_percent_of_the_tables_of_equal_strategies_claim_a_difference() {
+        for (sides, rounds) in [(2, 1), (2, 2), (2, 3), (4, 3), (16, 3), (4, 10)] {
+            let claims = (0..1000).filter(|&seed| random_table(seed, sides, rounds, 0.0).contains(" adds "));
+            let claims = claims.count();
+            assert!(claims <= 50, "{sides} sides, {rounds} rounds: {claims} of 1000");
+        }
+    }
+
+    #[test]
+    fn a_large_difference_is_found() {
+        for seed in 0..200 {
+            let text = random_table(seed, 4, 3, 20.0);
+            assert!(text.contains("raft-unfenced adds "), "seed {seed}: {text}");
+        }
+    }
+
+    #[test]
+    fn the_test_agrees_with_the_table_of_the_t_distribution() {
+        // With 4 degrees of freedom, the two-sided p-value is 0.01 at t = 4.604. Three comparisons allow that.
+        for (t, differs) in [(4.59, false), (4.62, true)] {
+            let shift = t * (2.0_f64 / 3.0).sqrt();
+            let [a, b] = [0.0, shift]
+                .map(|mean| cost(Strategy::Raft, [-1.0, 0.0, 1.0].iter().map(|x| f64::exp(mean + x))));
+            assert_eq!(a.clearly_differs_from(&b, 3), differs, "{t}");
+        }
+    }
+
+    #[test]
+    fn a_strategy_that_turns_buyers_away_is_not_called_faster() {
+        let overloaded = Cost { unserved: 1, ..cost(Strategy::Raft, [1.0, 1.01, 1.02].into_iter()) };
+        let text = sentences(vec![cost(Strategy::Atomic, [5.0, 5.01, 5.02].into_iter()), overloaded]);
+        assert!(!text.contains("adds") && text.ends_with(": raft."), "{text}");
+    }
+}

@@ -1,0 +1,151 @@
+//! `--strategies`, `--rate` and `--quantity`: what each protection costs at a given load.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::Request;
+use serde_json::Value;
+
+use crate::proxy::forward;
+use crate::toy::{Defect, ToyShop};
+use crate::{command, exit, for_each_concurrent, has_phrase, has_row, loadtest, real_shop, spawn_server};
+
+/// Runs a sale again if a stall made its buyers late, or kept them apart.
+async fn undisturbed(args: &str, dir: &Path) -> (Option<i32>, String) {
+    testkit::repeat_until("the buyers are on time", async || {
+        let (status, output) = crate::repeat_until_contested(&mut command(args, dir)).await;
+        (status == Some(exit::VIOLATION) || !has_phrase(&output, "could not keep up"))
+            .then_some((status, output))
+    })
+    .await
+}
+
+fn read(dir: &Path, name: &str) -> String {
+    std::fs::read_to_string(dir.join(name)).unwrap()
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn each_strategy_gets_the_same_buyers_and_one_row_in_each_report() {
+    let shop = real_shop().await;
+    let url = shop.shop.base();
+    // The delay makes `none` oversell, and every side miss the threshold.
+    let fault = serde_json::json!({ "effect": "delay=100ms" });
+    let request = testkit::http_client().put(format!("{url}/v1/faults/inventory.critical-section"));
+    request.json(&fault).send().await.unwrap().error_for_status().unwrap();
+
+    let dir = tempfile::tempdir().unwrap();
+    let args = format!(
+        "sale --strategies none,raft,row --rounds 2 --rate 10 --quantity 1-4 --events 1 --seats 12 \
+         --threshold p99<50 --report-file c.md --report-file c.json --report-file c.html --target {url}"
+    );
+    let (status, output) = undisturbed(&args, dir.path()).await;
+
+    assert_eq!(status, Some(exit::THRESHOLD_MISSED));
+    let report: Value = read(dir.path(), "c.json").parse().unwrap();
+    let checks = report["result"]["checks"].as_array().unwrap();
+    let verdicts: Vec<_> = checks.iter().map(|check| check["verdict"].as_str().unwrap()).collect();
+    assert_eq!(verdicts, ["damage", "damage", "fail", "pass", "skipped"], "each threshold, then its audit");
+    let timed_buyers = |side: usize| -> Vec<_> {
+        let rounds = report["strategies"][side]["rounds"].as_array().unwrap();
+        rounds.iter().map(|round| &round["timed_buyers"]).collect()
+    };
+    assert_eq!(timed_buyers(0).len(), 2);
+    assert_eq!(timed_buyers(0), timed_buyers(1), "`none` sells on, but those buyers are not timed");
+
+    let rounds: Vec<_> = output.lines().filter(|line| line.starts_with("round ")).collect();
+    assert_eq!(rounds, ["round 1/2 none", "round 1/2 raft", "round 2/2 raft", "round 2/2 none"]);
+    assert!(has_phrase(&output, "10 buyers a second want 1 to 4 of 12 seats"));
+    let markdown = read(dir.path(), "c.md");
+    assert!(has_row(&markdown, "| raft | lock and check | 0 |"), "{markdown}");
+    assert!(markdown.contains("with the charge strategy unique"), "{markdown}");
+    assert!(read(dir.path(), "c.html").contains("lock and check"));
+}
+
+#[tokio::test]
+async fn the_last_cart_gets_a_rival_even_at_a_low_rate() {
+    let shop = real_shop().await;
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("s.toml"), "rate = 5\nquantity = '2-3'").unwrap();
+    let args = format!("sale --script s.toml --events 1 --seats 7 --target {}", shop.shop.base());
+    let (status, output) = undisturbed(&args, dir.path()).await;
+
+    assert_eq!(status, Some(exit::OK));
+    assert!(has_row(&output, "pass raft"));
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_frozen_shop_does_not_slow_the_arrivals_and_misses_its_threshold() {
+    let toy = ToyShop::start(None).await;
+    let shop_url = toy.base().to_owned();
+    // The proxy holds the sale's first 15 purchases back until all have arrived. A closed loop would wait.
+    let arrived = Arc::new(tokio::sync::watch::Sender::new(0));
+    let proxy = spawn_server(axum::Router::new().fallback(async move |request: Request| {
+        let key = request.headers().get("idempotency-key").and_then(|key| key.to_str().ok());
+        if key.is_some_and(|key| !key.contains("probe")) {
+            arrived.send_modify(|count| *count += 1);
+            drop(arrived.subscribe().wait_for(|count| *count >= 15).await);
+            tokio::time::sleep(Duration::from_millis(300)).await;
+        }
+        forward(testkit::http_client(), shop_url, request).await
+    }))
+    .await;
+
+    let dir = tempfile::tempdir().unwrap();
+    let args = format!("sale --rate 20 --events 1 --seats 30 --threshold p99<250 --target {proxy}");
+    let (status, output) = undisturbed(&args, dir.path()).await;
+    assert_eq!(status, Some(exit::THRESHOLD_MISSED));
+    assert!(has_row(&output, "pass raft 30 0"));
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_strategy_that_breaks_its_guarantee_fails_the_table() {
+    let toy = ToyShop::start(Some(Defect::SellsForever)).await;
+    let dir = tempfile::tempdir().unwrap();
+    let args = "sale --strategies atomic,raft --rounds 1 --rate 50 --events 1 --seats 5 --target";
+    assert_eq!(loadtest(&format!("{args} {}", toy.base()), dir.path()).await.0, Some(exit::VIOLATION));
+}
+
+#[tokio::test]
+async fn flags_that_contradict_each_other_are_rejected() {
+    let cases = [
+        ("--rate 5 --users 3", "--users does not apply"),
+        ("--rate 5 --script steady.toml", "stages"),
+        ("--rounds 2", "--rounds needs --strategies"),
+        ("--quantity 4-1", "--quantity"),
+        ("--strategies raft,atomic --strategy none", "--strategy"),
+    ];
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts");
+    for_each_concurrent(cases, async |(flags, message)| {
+        let (status, output) = loadtest(&format!("sale {flags}"), &scripts).await;
+        assert_eq!(status, Some(exit::ERROR), "{flags}");
+        assert!(output.contains(message), "{output}");
+    })
+    .await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn only_a_failed_run_keeps_its_databases() {
+    let Some(server) = testkit_db::own_postgres().await else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let sale = format!("sale -u 2 -t 1s --events 1 --seats 3 --database-url {}", server.url());
+    // The statement fails if the server has another number of the shop's databases.
+    let assert_count = async |count: u32| {
+        let query = "select count(*) from pg_database where datname ~ '_loadtest_'";
+        server.administer(&[&format!("do $$ begin assert ({query}) = {count}; end $$")]).await;
+    };
+
+    let (status, output) = loadtest(&format!("{sale} --threshold p99<60000"), dir.path()).await;
+    assert_eq!(status, Some(exit::OK));
+    assert!(!output.contains("were kept"));
+    assert_count(0).await;
+
+    let (status, output) = loadtest(&format!("{sale} --threshold sold==0"), dir.path()).await;
+    assert_eq!(status, Some(exit::THRESHOLD_MISSED));
+    assert!(output.contains("these databases were kept"));
+    assert_count(4).await;
+}
