@@ -49,7 +49,9 @@ fn main() -> ExitCode {
 
 /// Runs the subcommand, and returns its exit status.
 fn run(args: Args) -> anyhow::Result<u8> {
-    telemetry::init(&args::defaults(), telemetry::QUIET_FILTER, telemetry::LogRules::default());
+    // sqlx would warn that dropping a database is a slow statement.
+    let filter = format!("{},sqlx::query=error", telemetry::QUIET_FILTER);
+    telemetry::init(&args::defaults(), &filter, telemetry::LogRules::default());
     limits::raise_nofile();
     match args.command {
         Command::Run(args) => loadtest::run::run(args),

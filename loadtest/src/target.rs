@@ -158,19 +158,23 @@ impl Target {
         let mut process =
             tether.spawn(&mut command).with_context(|| format!("cannot start {}", program.display()))?;
 
+        // After Ctrl-C, this names the databases that the shop may have created by then.
+        let mut databases = Databases { urls };
         // The shop prints `ready URL` once it can serve purchases.
         let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
         let url = loop {
             let line = lines.next_line().await?;
-            let line =
-                line.with_context(|| format!("{} ended before it was ready{advice}", program.display()))?;
+            let Some(line) = line else {
+                // Usually, it could not connect to the server.
+                databases.urls.clear();
+                anyhow::bail!("{} ended before it was ready{advice}", program.display());
+            };
             if let Some(url) = line.strip_prefix("ready ") {
                 break url.to_owned();
             }
         };
 
-        let temporary =
-            TemporaryShop { process, _tether: tether, _data_dir: data_dir, databases: Databases { urls } };
+        let temporary = TemporaryShop { process, _tether: tether, _data_dir: data_dir, databases };
         Self::connect(args, &url, describe_temporary_shop(args), Some(temporary))
     }
 

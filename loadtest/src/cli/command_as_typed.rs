@@ -28,11 +28,13 @@ const SHOP_FLAGS: [&str; 8] = [
 /// A wrapper script, such as the one for Compose, sets this variable to the command that invokes it.
 const STARTED_AS_VAR: &str = "LOADTEST_STARTED_AS";
 
-/// The flags that were typed on the command line, excluding defaults and environment variables.
+/// The flags that were typed on the command line, excluding defaults.
 #[derive(Debug, Clone, Default)]
 pub struct Typed {
     /// The id of each flag, and its value.
     flags: Vec<(String, String)>,
+    /// The same for the flags that environment variables have set.
+    variables: Vec<(String, String)>,
 }
 
 /// A builder for a suggested `loadtest` invocation.
@@ -46,6 +48,16 @@ pub(crate) struct CommandLine {
 }
 
 impl Typed {
+    /// Treats each variable with a value as a typed flag, unless it may hold a secret.
+    pub(super) fn with_variables(&self, definition: &Command) -> Self {
+        let is_shown = |(id, _): &&(String, String)| {
+            let flag = definition.get_arguments().find(|flag| flag.get_id() == id);
+            flag.is_some_and(|flag| flag.get_action().takes_values() && !flag.is_hide_env_values_set())
+        };
+        let flags = self.variables.iter().filter(is_shown).chain(&self.flags).cloned().collect();
+        Self { flags, variables: Vec::new() }
+    }
+
     /// Builds an invocation of a subcommand, such as `sale`, from the typed flags.
     pub(super) fn command_line(&self, name: &'static str, definition: &Command) -> CommandLine {
         let mut line = CommandLine::new(name);
@@ -195,14 +207,17 @@ fn program() -> String {
 
 impl clap::FromArgMatches for Typed {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        let mut flags = Vec::new();
+        let mut typed = Self::default();
         for id in matches.ids().map(clap::Id::as_str) {
-            if matches.value_source(id) == Some(ValueSource::CommandLine) {
-                let values = matches.get_raw(id).into_iter().flatten();
-                flags.extend(values.map(|value| (id.to_owned(), value.to_string_lossy().into_owned())));
-            }
+            let list = match matches.value_source(id) {
+                Some(ValueSource::CommandLine) => &mut typed.flags,
+                Some(ValueSource::EnvVariable) => &mut typed.variables,
+                _ => continue,
+            };
+            let values = matches.get_raw(id).into_iter().flatten();
+            list.extend(values.map(|value| (id.to_owned(), value.to_string_lossy().into_owned())));
         }
-        Ok(Self { flags })
+        Ok(typed)
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {

@@ -144,6 +144,12 @@ impl SaleArgs {
         self.typed.command_line("sale", &Self::command())
     }
 
+    /// Returns this command with flags in place of environment variables, for use in another shell.
+    pub(crate) fn command_line_with_variables(&self) -> CommandLine {
+        let definition = Self::command();
+        self.typed.with_variables(&definition).command_line("sale", &definition)
+    }
+
     /// Returns the flag `--long` as the user spelled it, which may be an alias or its short form. clap does
     /// not record that, so this searches the process's arguments.
     pub(crate) fn flag_as_typed(long: &str) -> String {

@@ -48,6 +48,7 @@ impl Costs {
         shop: &str,
         sides: &[SideReport],
         caveats: &Caveats,
+        was_stopped: bool,
     ) -> Explanation {
         let Settings { plan, load, schedule, rounds, .. } = settings;
         let buyers = match schedule.rate {
@@ -57,14 +58,11 @@ impl Costs {
         let seats = plural(plan.events * plan.capacity, "seat");
         let events = if plan.events > 1 { format!(" in {} events", plan.events) } else { String::new() };
         let shop = shop.trim_start_matches("a new shop on ");
-        let caption = format!(
-            "{buyers} want {} of {seats}{events}, on {shop}. {}.",
-            load.carts,
-            plural(rounds, "round")
-        );
+        let rounds = if was_stopped { "Stopped early".to_owned() } else { plural(rounds, "round") };
+        let caption = format!("{buyers} want {} of {seats}{events}, on {shop}. {rounds}.", load.carts);
 
         let mut why = Vec::new();
-        if caveats.lateness.is_none() {
+        if caveats.lateness.is_none() && !was_stopped {
             why.extend(self.compare_medians());
         }
         let all_rounds = self.strategies.iter().flat_map(|cost| &cost.rounds);
@@ -116,9 +114,10 @@ impl Costs {
                 sentences.push("One round cannot show a difference: raise --rounds.".to_owned());
             } else if !alike.is_empty() {
                 sentences.push(format!(
-                    "{} {verb} not clearly differ from {}.",
+                    "{} {verb} not clearly differ from {} in {}.",
                     names(&alike),
-                    base.strategy
+                    base.strategy,
+                    plural(base.rounds.len(), "round")
                 ));
             }
         }
@@ -136,8 +135,8 @@ impl Cost {
             let counts = self.rounds.iter().map(count);
             counts.clone().any(|count| count > 0).then(|| plural(range(counts), noun))
         };
-        let offered =
-            amount(|round| round.sold_but_offered, "sold seat").map(|it| format!("still offered {it}"));
+        let offered = amount(|round| round.sold_but_offered, "sold seat")
+            .map(|it| format!("still counted {it} as free"));
         let charges =
             amount(|round| round.double_charged.unwrap_or(0), "extra charge").map(|it| format!("made {it}"));
         let damage: Vec<_> = offered.into_iter().chain(charges).collect();
@@ -172,8 +171,8 @@ mod tests {
         Costs { strategies, command: String::new(), settings: String::new() }.compare_medians().unwrap()
     }
 
-    /// Generates a table whose last strategy is `added_ms` slower. Rounds have noise of up to 30 %, a drift that
-    /// all strategies share, and sometimes a stall.
+    /// Generates a table whose last strategy is `added_ms` slower. Rounds have noise of up to 30 %, a drift
+    /// that all strategies share, and sometimes a stall.
     fn random_table(seed: u64, sides: usize, rounds: usize, added_ms: f64) -> String {
         let rng = &mut StdRng::seed_from_u64(seed);
         let noise = rng.random_range(0.01..0.3);
@@ -209,7 +208,7 @@ mod tests {
 
     #[test]
     fn the_test_agrees_with_the_table_of_the_t_distribution() {
-        // With 4 degrees of freedom, the two-sided p-value is 0.01 at t = 4.604. Three comparisons allow that.
+        // With 4 degrees of freedom, the two-sided p-value is 0.01 at t = 4.604. 3 comparisons allow that.
         for (t, differs) in [(4.59, false), (4.62, true)] {
             let shift = t * (2.0_f64 / 3.0).sqrt();
             let [a, b] = [0.0, shift]

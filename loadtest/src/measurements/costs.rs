@@ -85,10 +85,10 @@ impl Cost {
         self.rounds.iter().filter_map(|round| round.ticket_ms)
     }
 
-    /// Whether the two medians differ by more than the rounds' noise, in a table with this many `comparisons`.
+    /// Whether the two medians differ by more than the rounds' noise, given this many `comparisons`.
     ///
-    /// This is Student's t-test on the logarithms of the rounds' medians, with a Bonferroni correction. A round
-    /// is the unit, because the buyers of one round share the machine's state.
+    /// This is Student's t-test on the logarithms of the rounds' medians, with a Bonferroni correction. A
+    /// round is the unit, because the buyers of one round share the machine's state.
     pub(crate) fn clearly_differs_from(&self, other: &Self, comparisons: usize) -> bool {
         let rounds = self.times().count().min(other.times().count());
         let [(mean_a, squares_a), (mean_b, squares_b)] = [self, other].map(|cost| {

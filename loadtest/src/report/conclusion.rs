@@ -54,7 +54,7 @@ impl Conclusion {
         let lines = thresholds.map(|Check { rule, verdict, observed, .. }| match verdict {
             Verdict::Pass => format!("threshold met: {rule}, it was {observed}\n"),
             Verdict::Fail => format!("threshold missed: {rule}, it was {observed}\n"),
-            Verdict::Damage => format!("threshold missed, as expected: {rule}, it was {observed}\n"),
+            Verdict::Damage => format!("threshold missed by an unsafe strategy: {rule}, it was {observed}\n"),
             _ => format!("threshold {}: {rule}, {observed}\n", verdict.name()),
         });
         format!("{}{}\n", lines.collect::<String>(), colors.verdict(self.verdict, &self.result()))

@@ -1,7 +1,7 @@
 //! `loadtest sale --strategies`: the same sale for each strategy, to show what each protection costs.
 //!
-//! The strategies take turns, and their order rotates each round, so that a machine slowdown affects them all.
-//! In each round, all of them get the same buyers.
+//! The strategies take turns, and their order rotates each round, so that a machine slowdown affects them
+//! all. In each round, all of them get the same buyers.
 
 use buyers::judge::{self, Control, Part, Reading, Side, Threshold};
 use buyers::{Plan, RunId, Shop, ShopError};
@@ -86,11 +86,11 @@ pub(super) async fn compare(
 
     let costs = Costs {
         strategies: sides.iter().zip(contenders).map(|(side, it)| Cost::new(side, it.costs)).collect(),
-        command: args.command_line().to_string(),
+        command: args.command_line_with_variables().to_string(),
         settings: costs::describe_settings(settings, &venue.target.name, &venue.profiles),
     };
     let caveats = costs::caveats(&sides, surroundings, lateness, &venue.profiles);
-    let explanation = costs.explanation(settings, &venue.target.name, &sides, &caveats);
+    let explanation = costs.explanation(settings, &venue.target.name, &sides, &caveats, was_stopped);
     let conclusion = Conclusion::explained(verdict, explanation, &caveats);
     venue.target.close(conclusion.verdict).await;
 

@@ -105,8 +105,10 @@ async fn a_frozen_shop_does_not_slow_the_arrivals_and_misses_its_threshold() {
 async fn a_strategy_that_breaks_its_guarantee_fails_the_table() {
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
     let dir = tempfile::tempdir().unwrap();
-    let args = "sale --strategies atomic,raft --rounds 1 --rate 50 --events 1 --seats 5 --target";
-    assert_eq!(loadtest(&format!("{args} {}", toy.base()), dir.path()).await.0, Some(exit::VIOLATION));
+    let args = "sale --strategies atomic,raft --rounds 1 --events 1 --seats 5 --report-file c.md --target";
+    let mut sale = command(&format!("{args} {}", toy.base()), dir.path());
+    assert_eq!(crate::run(sale.env("LOADTEST_SALE_RATE", "50")).await.0, Some(exit::VIOLATION));
+    assert!(read(dir.path(), "c.md").contains(" --rate 50 "), "the report's command needs no variable");
 }
 
 #[tokio::test]
