@@ -11,7 +11,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | `commands` | runs [`compare`], [`race`], [`run`], [`sale`] and [`throughput`] |
-//! | [`report`] | renders results: tables, charts, and HTML, Markdown and JSON files |
+//! | `report` | renders results: tables, charts, and HTML, Markdown and JSON files |
 //! | `explain` | puts the judge's verdict into words |
 //! | `send` | sends the buyers through goose |
 //! | `plan` | turns the flags into an experiment's sides, or a sale's schedule |

@@ -3,7 +3,7 @@
 //!
 //! A temporary shop uses free ports and its own data. It is killed when its [`Target`] is dropped, or when
 //! this program exits for any reason. After `kill -9`, its temporary folder remains. Its PostgreSQL
-//! databases remain unless the run ends with [`Target::close`].
+//! databases remain unless the run ends with `Target::close`.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

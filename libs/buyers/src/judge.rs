@@ -6,9 +6,9 @@
 //!
 //! | function | its question |
 //! |---|---|
-//! | [`round`] | Did the invariants hold, were they guaranteed, and did the buyers race? |
+//! | [`round()`] | Did the invariants hold, were they guaranteed, and did the buyers race? |
 //! | [`sides`] | What do a protection's rounds show together, and did the race do damage without it? |
-//! | [`run`] | What do all sides and thresholds show, and was anything tested? |
+//! | [`run()`] | What do all sides and thresholds show, and was anything tested? |
 //!
 //! All three return a [`Verdict`] with its reason. Their callers only display it.
 

@@ -83,7 +83,7 @@ impl Entry {
         self.entered_at.elapsed()
     }
 
-    /// Marks the moment between the read and the write; [`Entry::between_read_and_write`] calls it.
+    /// Marks the moment between the read and the write; `Entry::between_read_and_write` calls it.
     /// The strategy `raft-early` shows a common mistake: it releases its lock here.
     pub fn before_write(&mut self) {
         if raft_early::releases_before_the_write(self.strategy) {

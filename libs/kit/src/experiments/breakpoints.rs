@@ -6,7 +6,7 @@
 //! request observed, and how long it has waited. Every [fault point](crate::experiments::faults) is also a
 //! breakpoint; the tests use those.
 //!
-//! Sending the settings is idempotent. They expire after [`LEASE`], so a controller that crashes leaves no
+//! Sending the settings is idempotent. They expire after `LEASE`, so a controller that crashes leaves no
 //! request waiting. Like all [faults](crate::experiments::faults), breakpoints exist only in a process with
 //! `--enable-faults`.
 

@@ -31,7 +31,7 @@ pub enum CheckoutError {
     /// A database error after which nothing was bought: the request is a lookup, or its key is still unused.
     #[error(transparent)]
     Database(sqlx::Error),
-    /// The outcome is unknown: see [`Self::database_after_effect`] and [`Self::purchase_missing`].
+    /// The outcome is unknown: see `Self::database_after_effect` and `Self::purchase_missing`.
     #[error("the request may have been executed; send the same request again")]
     Unknown(Option<sqlx::Error>),
 }

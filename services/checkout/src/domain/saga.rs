@@ -39,7 +39,7 @@
 //!    a delayed request has no effect.
 //! 4. **Forward progress need not be saved.** The steps are idempotent, so after a crash a purchase repeats
 //!    those since its last save. Only the pivot, the decision to compensate or revoke, and the final state
-//!    must be saved ([`Saga::must_be_saved`]). A driver that gives up also saves its progress.
+//!    must be saved (`Saga::must_be_saved`). A driver that gives up also saves its progress.
 //!
 //! The tests run the state machine against a model of the services. They inject a failure, a duplicate and a
 //! crash at every step, and let an old driver continue beside the new one.
