@@ -159,7 +159,7 @@ async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
 async function salesPerSecond(protection) {
   const answer = await play({ ...protection, capacity: AT_ONCE, buyers: AT_ONCE });
   const result = answer.body?.result;
-  return lookOf(result) === "good" && result.sold === AT_ONCE ? result.purchases_per_s : "unknown";
+  return lookOf(result) === "good" && result?.sold === AT_ONCE ? result.purchases_per_s : "unknown";
 }
 
 function draw() {
