@@ -67,9 +67,15 @@ built_in! {
 
 pub(crate) struct Metrics {
     pub(crate) all: IndexMap<String, Metric>,
-    /// The checks of each group, by the group's path.
-    pub(crate) groups: IndexMap<String, IndexMap<String, Check>>,
+    pub(crate) root_group: Group,
     pub(crate) outputs: Outputs,
+}
+
+/// The checks and the nested groups of a `group`, each by name.
+#[derive(Default)]
+pub(crate) struct Group {
+    pub(crate) checks: IndexMap<String, Check>,
+    pub(crate) subgroups: IndexMap<String, Group>,
 }
 
 #[derive(Default)]
@@ -120,7 +126,7 @@ pub(crate) enum Stat {
 impl Metrics {
     pub(crate) fn new() -> Self {
         let all = BUILT_IN.iter().map(|&(name, kind, unit)| (name.to_owned(), Metric::new(name, kind, unit)));
-        Self { all: all.collect(), groups: IndexMap::new(), outputs: Outputs::default() }
+        Self { all: all.collect(), root_group: Group::default(), outputs: Outputs::default() }
     }
 
     /// Returns the metric's id, and creates the metric if it is new. Every VU declares the same ones.
@@ -175,7 +181,7 @@ impl Metrics {
     }
 
     pub(crate) fn add_check(&mut self, group: &str, name: &str, passed: bool) {
-        let check = self.group(group).entry(name.to_owned()).or_default();
+        let check = self.group(group).checks.entry(name.to_owned()).or_default();
         if passed {
             check.passes += 1;
         } else {
@@ -183,15 +189,12 @@ impl Metrics {
         }
     }
 
-    /// Returns the checks of a group, and creates the group and its parents if they are new.
-    pub(crate) fn group(&mut self, path: &str) -> &mut IndexMap<String, Check> {
-        if !self.groups.contains_key(path) {
-            if let Some((parent, _)) = path.rsplit_once("::") {
-                self.group(parent);
-            }
-            self.groups.insert(path.to_owned(), IndexMap::new());
+    /// Returns the group at a path such as `::outer::inner`, and creates it and its parents if they are new.
+    pub(crate) fn group(&mut self, path: &str) -> &mut Group {
+        match path.rsplit_once("::") {
+            Some((parent, name)) => self.group(parent).subgroups.entry(name.to_owned()).or_default(),
+            None => &mut self.root_group,
         }
-        &mut self.groups[path]
     }
 }
 

@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 pub(crate) use self::json::export;
 use crate::args::SummaryMode;
-use crate::metrics::{Kind, Metrics, Series, Stat, ms};
+use crate::metrics::{Group, Kind, Series, Stat, ms};
 use crate::test::Test;
 use crate::threshold::Verdict;
 
@@ -67,7 +67,7 @@ pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
     let stats: Vec<_> = options.trend_stats.iter().map(|(name, _)| name).collect();
     let mut data = json!({
         "metrics": metrics_json,
-        "root_group": group_data(&metrics, "", ""),
+        "root_group": group_data(&metrics.root_group, "", ""),
         "options": { "summaryTrendStats": stats, "summaryTimeUnit": options.time_unit, "noColor": true },
         "state": {
             "testRunDurationMs": ms(test.elapsed()),
@@ -153,13 +153,11 @@ fn series_values(test: &Test, kind: Kind, series: &mut Series) -> Value {
 
 /// Returns a group with its checks and subgroups. A path looks like `::outer::inner`, and is empty for the
 /// root.
-fn group_data(metrics: &Metrics, name: &str, path: &str) -> Value {
+fn group_data(group: &Group, name: &str, path: &str) -> Value {
     let id = |path: &str| hex::encode(Md5::digest(path));
-    let groups = metrics.groups.keys().filter_map(|child_path| {
-        let (parent, name) = child_path.rsplit_once("::")?;
-        (parent == path).then(|| group_data(metrics, name, child_path))
-    });
-    let checks = metrics.groups.get(path).into_iter().flatten().map(|(name, check)| {
+    let groups =
+        group.subgroups.iter().map(|(name, subgroup)| group_data(subgroup, name, &format!("{path}::{name}")));
+    let checks = group.checks.iter().map(|(name, check)| {
         let path = format!("{path}::{name}");
         json!({ "name": name, "id": id(&path), "path": path, "passes": check.passes, "fails": check.fails })
     });
