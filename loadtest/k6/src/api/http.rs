@@ -2,18 +2,13 @@
 //!
 //! `params` reads the arguments, a [`Transfer`] performs the request, and `response` builds the result.
 
-use std::collections::VecDeque;
-
 use rquickjs::{Array, Object, Persistent, Result, Value};
 
 use super::call::{Call, members, text};
-use super::{body, cookies, params, response};
+use super::{batch, body, cookies, params, response};
 use crate::events::AsyncRequest;
 use crate::http::Jar;
-use crate::limits;
-use crate::options::HttpOptions;
 use crate::transfer::{Params, Transfer};
-use crate::vu::Vu;
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     call.object(&[
@@ -88,60 +83,17 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
         requests if requests.is_object() => Object::new(call.ctx.clone())?,
         _ => return Err(call.error("http.batch() needs an array or an object of requests")),
     };
-    let mut queue = VecDeque::new();
+    let mut requests = Vec::new();
     for (key, request) in members(&call.arg(0))? {
         // Insert the key now, so that the result keeps the order of the requests.
         responses.set(&key, ())?;
-        queue.push_back((key, batch_item(call, request)?));
+        requests.push((key, batch_item(call, request)?));
     }
 
-    for (key, transfer) in run_batch(&call.vu, queue)? {
+    for (key, transfer) in batch::run(&call.vu, requests)? {
         responses.set(key, response(call, transfer)?)?;
     }
     call.to_js(responses)
-}
-
-/// Runs the keyed requests of a batch within its concurrency limits. Returns them in order of completion.
-fn run_batch(vu: &Vu, mut queue: VecDeque<(String, Params)>) -> Result<Vec<(String, Transfer)>> {
-    let options = &vu.test.options().http;
-    let mut in_flight: Vec<(String, Transfer)> = Vec::new();
-    let mut finished = Vec::new();
-    while !queue.is_empty() || !in_flight.is_empty() {
-        let startable = queue.iter().position(|(_, params)| can_start(params, &in_flight, options));
-        if let Some((key, params)) = startable.and_then(|index| queue.remove(index)) {
-            in_flight.push((key, Transfer::start(&vu.test, &vu.outbox, params)));
-            continue;
-        }
-
-        // No further request can start, so wait until one finishes.
-        let wait_result = vu.wait(None, || {
-            let finished_before = finished.len();
-            finished.extend(in_flight.extract_if(.., |(_, transfer)| transfer.advance(&vu.test)));
-            finished.len() > finished_before
-        });
-        if let Err(interrupted) = wait_result {
-            for (_, transfer) in in_flight {
-                transfer.cancel(&vu.test);
-            }
-            return Err(interrupted.into());
-        }
-    }
-    Ok(finished)
-}
-
-/// Whether the limits allow a batch to start this request now.
-fn can_start(params: &Params, in_flight: &[(String, Transfer)], options: &HttpOptions) -> bool {
-    // Requests tagged `together` must be sent at once, so `batch` and `batchPerHost` do not apply.
-    if params.meeting_point().is_some() {
-        return in_flight.len() < limits::PENDING_EVENTS;
-    }
-    let to_same_host = in_flight.iter().filter(|(_, other)| host(&other.first_url) == host(&params.url));
-    in_flight.len() < options.batch && to_same_host.count() < options.batch_per_host
-}
-
-/// Returns the `host:port` part of `scheme://host:port/path`.
-fn host(url: &str) -> Option<&str> {
-    url.split('/').nth(2)
 }
 
 /// Reads a URL, `[method, url, body, params]`, or an object with these four members.

@@ -6,6 +6,7 @@
 //! `globals` uses `imports`, which loads files, CommonJS files (`commonjs`) and k6's modules (`modules`). All
 //! of them use `call`.
 
+mod batch;
 mod body;
 mod call;
 mod collation;
