@@ -25,6 +25,7 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
         url: String::new(),
         body: Bytes::new(),
         headers: vec![("user-agent".to_owned(), options.user_agent.clone())],
+        referer: None,
         cookies: Vec::new(),
         jar: Rc::clone(&vu.jar),
         tags: vu.tags.borrow().iter().map(|(name, value)| (name.clone(), value.clone())).collect(),

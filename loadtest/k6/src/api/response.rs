@@ -95,13 +95,14 @@ pub(super) fn redirects_of<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     }
 }
 
-/// Lists the redirects that were followed, each as `{ status, url }`.
+/// Lists the redirects that were followed, each as `{ status, url }`. A login is redacted, because
+/// `loadtest race` prints these URLs.
 fn redirects<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Value<'js>> {
     let mut list = Vec::new();
     for (status, url) in &transfer.redirects {
         let redirect = Object::new(call.ctx.clone())?;
         redirect.set("status", *status)?;
-        redirect.set("url", url)?;
+        redirect.set("url", redact_userinfo(url))?;
         list.push(redirect);
     }
     call.to_js(list)

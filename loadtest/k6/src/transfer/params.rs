@@ -18,6 +18,8 @@ pub(crate) struct Params {
     pub(crate) body: Bytes,
     /// A later header replaces an earlier one of the same name.
     pub(crate) headers: Vec<(String, String)>,
+    /// The URL that redirected to this one. A `Referer` in `headers` takes precedence.
+    pub(crate) referer: Option<String>,
     pub(crate) cookies: Vec<Cookie>,
     pub(crate) jar: Jar,
     pub(crate) tags: Vec<(String, String)>,
@@ -81,6 +83,9 @@ impl Params {
         if let Some(authorization) = take_basic_auth(&mut url) {
             insert_header(&mut headers, "authorization", &authorization)?;
         }
+        if let Some(referer) = &self.referer {
+            insert_header(&mut headers, "referer", referer)?;
+        }
         for (name, value) in &self.headers {
             insert_header(&mut headers, name, value)?;
         }
@@ -115,7 +120,9 @@ impl Params {
     /// Turns this into the request that a redirect asks for. Returns false if there is none to follow.
     pub(super) fn follow_redirect(&mut self, from: &Url, reply: &Reply) -> bool {
         let Some(location) = reply.location() else { return false };
-        let Ok(to) = from.join(&String::from_utf8_lossy(location.as_bytes())) else { return false };
+        // Unlike `from`, `self.url` has the login. As in k6, only a location without a host inherits it.
+        let location = String::from_utf8_lossy(location.as_bytes());
+        let Ok(to) = Url::parse(&self.url).and_then(|url| url.join(&location)) else { return false };
         if self.redirects_left == 0 {
             return false;
         }
@@ -134,9 +141,7 @@ impl Params {
             self.cookies.clear();
         }
         let is_downgrade = from.scheme() == "https" && to.scheme() == "http";
-        if !is_downgrade {
-            self.headers.push(("referer".to_owned(), from.to_string()));
-        }
+        self.referer = (!is_downgrade).then(|| from.to_string());
         self.url = to.into();
         true
     }

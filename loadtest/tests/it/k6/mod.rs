@@ -12,6 +12,7 @@ mod out;
 mod own_shop;
 mod parity;
 mod recorded;
+mod redirects;
 mod reports;
 mod settings;
 mod shop;
