@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use super::differential::run_both;
 use super::parity::assert_same;
 use super::{echo_server, write_script};
-use crate::{command, exit, for_each_concurrent, loadtest, run};
+use crate::{command, exit, for_each_concurrent, loadtest, run, spawn_server};
 
 /// What the connections of a server share.
 #[derive(Default)]
@@ -200,6 +200,19 @@ async fn a_report_counts_a_corrupt_body_as_a_failure() {
     let report = std::fs::read_to_string(folder.path().join("r.json")).unwrap();
     let report: serde_json::Value = report.parse().unwrap();
     assert_eq!(report["raw_metrics"]["requests"]["GET /bytes/200/ff"]["fail_count"], 1, "{report}");
+}
+
+#[tokio::test]
+async fn the_error_of_a_body_that_is_too_large_names_the_limit() {
+    let server = spawn_server(axum::Router::new().fallback(async || vec![0u8; 65 << 20])).await;
+    let folder = write_script(&format!(
+        "export default () => {{
+           const {{ status, error_code, error }} = http.get('{server}');
+           console.log(status, error_code, error);
+         }};"
+    ));
+    let (_, output) = loadtest("run s.js", folder.path()).await;
+    assert!(output.contains(" 0 1000 the body has more than 64 MiB"), "{output}");
 }
 
 #[thorough::only]
