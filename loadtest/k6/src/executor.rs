@@ -161,7 +161,8 @@ impl Runner<'_, '_> {
         }));
         script.attempt(|| script.ctx.globals().set("__ITER", number_in_vu))?;
         if !test.options().http.keeps_cookies {
-            vu.jar.borrow_mut().clear();
+            // The old jar keeps its cookies, because the script may still refer to it.
+            vu.jar.take();
         }
         Ok(())
     }

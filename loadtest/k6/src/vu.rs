@@ -36,7 +36,8 @@ pub(crate) struct Vu {
     pub(crate) iteration: Cell<Option<Iteration>>,
     pub(crate) tags: RefCell<BTreeMap<String, String>>,
     pub(crate) outbox: Rc<Outbox>,
-    pub(crate) jar: Jar,
+    /// The default jar. Each iteration gets a new one, unless `noCookiesReset` is set.
+    pub(crate) jar: RefCell<Jar>,
     /// Passes a request's `jar` parameter from JavaScript back to Rust while the parameters are read.
     pub(crate) selected_jar: Cell<Option<Jar>>,
     /// The statuses that count as a success. `http.setResponseCallback` replaces them.
@@ -93,7 +94,7 @@ impl Vu {
             iteration: Cell::default(),
             tags: RefCell::default(),
             outbox: Rc::new(Outbox::new(id)),
-            jar: Jar::default(),
+            jar: RefCell::default(),
             selected_jar: Cell::default(),
             expected: RefCell::new(Some([200..=399].into())),
             random: RefCell::new(SmallRng::seed_from_u64(rand::random())),

@@ -28,7 +28,7 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
         ("file", body::file),
         ("cookieJar", |call| {
             call.not_in_init("http.cookieJar()")?;
-            cookies::object(call, &call.vu.jar)
+            cookies::object(call, &call.vu.jar.borrow())
         }),
         ("CookieJar", |call| cookies::object(call, &Jar::default())),
         ("expectedStatuses", params::expected_statuses),

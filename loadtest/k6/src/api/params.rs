@@ -10,7 +10,7 @@ use super::call::{Call, is_truthy, members, non_nullish, tags, text};
 use super::{body, cookies, response};
 use crate::field::parse_duration;
 use crate::http::{ExpectedStatuses, RequestError};
-use crate::transfer::{BodyType, Cookie, Params};
+use crate::transfer::{BodyType, Params};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -27,7 +27,8 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
         headers: vec![("user-agent".to_owned(), options.user_agent.clone())],
         referer: None,
         cookies: Vec::new(),
-        jar: Rc::clone(&vu.jar),
+        jar: Rc::clone(&vu.jar.borrow()),
+        jar_cookies: Vec::new(),
         tags: vu.tags.borrow().iter().map(|(name, value)| (name.clone(), value.clone())).collect(),
         timeout: DEFAULT_TIMEOUT,
         redirects_left: options.max_redirects,
@@ -44,6 +45,7 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
         }
         result => result?,
     }
+    params.read_jar();
     Ok(params)
 }
 
@@ -95,14 +97,15 @@ fn apply_param<'js>(call: &Call<'js>, params: &mut Params, name: &str, value: Va
         }
         "cookies" => {
             for (name, cookie) in members(&value)? {
-                let (value, replaces) = match cookie.as_object() {
-                    Some(cookie) => (cookie.get("value")?, is_truthy(&cookie.get("replace")?)?),
-                    None => (cookie, false),
-                };
-                params.cookies.push(Cookie { name, value: text(&value)?, replaces });
+                if let Some(cookie) = non_nullish(cookie) {
+                    params.cookies.push(cookies::read_param(name, &cookie)?);
+                }
             }
         }
-        "jar" => params.jar = cookies::jar_of(call, &value)?,
+        "jar" => match cookies::jar_of(call, &value)? {
+            Some(jar) => params.jar = jar,
+            None => call.warn("the request parameter `jar` has no effect, because it is not a CookieJar"),
+        },
         "tags" => params.tags.extend(tags(&value)?),
         "timeout" => params.timeout = parse_duration(&text(&value)?).map_err(|why| call.error(why))?,
         "redirects" => params.redirects_left = value.get::<Coerced<f64>>()?.0 as u64,

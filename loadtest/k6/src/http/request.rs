@@ -1,16 +1,11 @@
 //! [`Request`]: one request as it is sent, and the [`Hook`] that can see and change it.
 
-use std::cell::RefCell;
 use std::ops::RangeInclusive;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Url};
-
-/// A cookie jar, shared between the script and the requests of one virtual user.
-pub(crate) type Jar = Rc<RefCell<cookie_store::CookieStore>>;
 
 /// The statuses that do not count in `http_req_failed`.
 pub(crate) type ExpectedStatuses = Arc<[RangeInclusive<u16>]>;

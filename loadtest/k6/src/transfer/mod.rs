@@ -13,6 +13,7 @@ use reqwest::header::{self, HeaderValue};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 pub(crate) use self::params::{BodyType, Cookie, Params};
+use crate::http::cookies::response_cookies;
 use crate::http::{
     BodyPolicy, Caller, Connection, Job, Reply, Request, RequestError, is_expected, size_of_headers,
 };
@@ -121,10 +122,8 @@ impl Transfer {
         if let Some(hook) = test.hook.as_ref().filter(|hook| hook.reads_body(request)) {
             hook.after(request, self.reply.status, &self.reply.headers, &self.reply.body);
         }
-        for cookie in self.reply.headers.get_all(header::SET_COOKIE) {
-            // A browser ignores an invalid cookie, too.
-            let _ =
-                self.params.jar.borrow_mut().parse(&String::from_utf8_lossy(cookie.as_bytes()), &request.url);
+        for (cookie, _) in response_cookies(&self.reply.headers) {
+            self.params.jar.set(&request.url, &cookie);
         }
 
         if self.params.follow_redirect(&request.url, &self.reply) { Next::Redirect } else { Next::End }

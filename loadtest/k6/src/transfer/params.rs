@@ -8,6 +8,7 @@ use percent_encoding::percent_decode_str;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, StatusCode, Url};
 
+use crate::http::cookies::{format_cookie, response_cookies};
 use crate::http::{ExpectedStatuses, Jar, Reply, Request, RequestError};
 use crate::outbox::Outbox;
 
@@ -22,6 +23,8 @@ pub(crate) struct Params {
     pub(crate) referer: Option<String>,
     pub(crate) cookies: Vec<Cookie>,
     pub(crate) jar: Jar,
+    /// The jar's cookies for `url`, from [`Params::read_jar`].
+    pub(crate) jar_cookies: Vec<(String, String)>,
     pub(crate) tags: Vec<(String, String)>,
     pub(crate) timeout: Duration,
     pub(crate) redirects_left: u64,
@@ -57,6 +60,14 @@ impl Params {
         self.tag("together").filter(|name| !name.is_empty())
     }
 
+    /// Selects the jar's cookies for the URL. As in k6, this happens when the script makes the request, so
+    /// the requests of a batch do not see each other's new cookies.
+    pub(crate) fn read_jar(&mut self) {
+        // Most jars are empty, which saves parsing the URL.
+        let url = if self.jar.is_empty() { None } else { Url::parse(&self.url).ok() };
+        self.jar_cookies = url.map(|url| self.jar.get(&url)).unwrap_or_default();
+    }
+
     pub(super) fn name(&self) -> Option<&str> {
         self.tag("name")
     }
@@ -89,7 +100,7 @@ impl Params {
         for (name, value) in &self.headers {
             insert_header(&mut headers, name, value)?;
         }
-        if let Some(cookies) = self.cookie_header(&url) {
+        if let Some(cookies) = self.cookie_header() {
             insert_header(&mut headers, "cookie", &cookies)?;
         }
 
@@ -103,18 +114,16 @@ impl Params {
 
     /// Joins the cookies from the script's headers, from its `cookies` parameter and from the jar, in that
     /// order.
-    fn cookie_header(&self, url: &Url) -> Option<String> {
-        let jar = self.jar.borrow();
+    fn cookie_header(&self) -> Option<String> {
         let is_replaced =
             |name: &str| self.cookies.iter().any(|cookie| cookie.replaces && cookie.name == name);
-        let stored = jar.get_request_values(url).filter(|(name, _)| !is_replaced(name));
-        let pairs =
-            self.cookies.iter().map(|cookie| (cookie.name.as_str(), cookie.value.as_str())).chain(stored);
-        let pairs = pairs.map(|(name, value)| format!("{name}={value}"));
+        let stored = self.jar_cookies.iter().filter(|(name, _)| !is_replaced(name));
+        let own = self.cookies.iter().map(|cookie| format_cookie(&cookie.name, &cookie.value));
+        let pairs = own.chain(stored.map(|(name, value)| format_cookie(name, value)));
 
-        let cookie_headers = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("cookie"));
-        let cookies = cookie_headers.map(|(_, value)| value.clone()).chain(pairs);
-        cookies.reduce(|joined, cookie| format!("{joined}; {cookie}"))
+        let header = self.headers.iter().rfind(|(name, _)| name.eq_ignore_ascii_case("cookie"));
+        let header = header.map(|(_, value)| value.clone()).filter(|value| !value.is_empty());
+        header.into_iter().chain(pairs).reduce(|joined, cookie| format!("{joined}; {cookie}"))
     }
 
     /// Turns this into the request that a redirect asks for. Returns false if there is none to follow.
@@ -143,7 +152,22 @@ impl Params {
         let is_downgrade = from.scheme() == "https" && to.scheme() == "http";
         self.referer = (!is_downgrade).then(|| from.to_string());
         self.url = to.into();
+        self.drop_replaced_cookies(reply);
+        self.read_jar();
         true
+    }
+
+    /// Removes the cookies that a redirect has set or deleted from the script's `Cookie` header. k6 drops the
+    /// whole header, which would log out a buyer whose session was passed to `loadtest race --cookie`.
+    fn drop_replaced_cookies(&mut self, redirect: &Reply) {
+        for (cookie, _) in response_cookies(&redirect.headers) {
+            let is_kept = |pair: &&str| pair.split('=').next().map(str::trim) != Some(cookie.name());
+            for (_, header) in self.headers.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("cookie"))
+            {
+                *header = header.split(';').filter(is_kept).collect::<Vec<_>>().join(";");
+            }
+        }
+        self.headers.retain(|(name, value)| !(name.eq_ignore_ascii_case("cookie") && value.is_empty()));
     }
 }
 

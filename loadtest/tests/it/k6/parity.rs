@@ -79,8 +79,33 @@ async fn a_server_gets_the_same_requests() {
 }
 
 #[tokio::test]
-async fn a_script_gets_the_same_responses_and_cookies() {
+async fn a_script_gets_the_same_responses() {
     assert_same_file("responses.js", exit::OK).await;
+}
+
+#[tokio::test]
+async fn the_same_cookies_are_stored_and_sent() {
+    assert_same_file("cookies.js", exit::OK).await;
+}
+
+#[tokio::test]
+async fn cookies_last_for_the_same_iterations() {
+    let cases = [false, true].map(|keeps_cookies| {
+        let code = format!(
+            "export const options = {{ iterations: 2, noCookiesReset: {keeps_cookies} }};
+             const url = 'http://shop.test';
+             const jars = [new http.CookieJar()];
+             export const setup = () => void http.cookieJar().set(url, 'seat', 'setup');
+             export default () => {{
+               jars.push(http.cookieJar());
+               console.log('>>', __ITER, jars.map((jar) => jar.cookiesForURL(url)));
+               for (const jar of jars) jar.set(url, 'seat', 'A1');
+             }};
+             export const teardown = () => console.log('>> teardown', http.cookieJar().cookiesForURL(url));"
+        );
+        (code, "", exit::OK)
+    });
+    assert_same_code(cases).await;
 }
 
 #[tokio::test]

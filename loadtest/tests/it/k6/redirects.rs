@@ -33,3 +33,18 @@ async fn no_log_or_output_shows_the_login_after_a_redirect() {
         assert!(!text.contains("hunter2"), "{text}");
     }
 }
+
+/// k6 differs in both: it drops the whole header, and sends `cookies` to any host.
+#[tokio::test]
+async fn explicit_cookies_follow_a_redirect_to_the_same_host_unless_it_replaces_them() {
+    let server = echo_server().await;
+    let other_host = server.replace("127.0.0.1", "localhost");
+    let folder = write_script(&format!(
+        "const params = {{ headers: {{ Cookie: 'cart=old; login=1; flash=1' }}, cookies: {{ own: '1' }} }};
+         const url = '{server}/?status=303&set-cookie=cart=new&set-cookie=flash=;Max-Age=0&location=';
+         const sent = (location) => http.get(url + location, params).json('headers.cookie');
+         export default () => console.log([sent('/'), sent('{other_host}')]);"
+    ));
+    let (_, output) = run_loadtest(folder.path(), "s.js").await;
+    assert!(output.contains(r#"["login=1; own=1; cart=new",null]"#), "{output}");
+}

@@ -1,17 +1,11 @@
 import http from 'k6/http';
 import { BASE, show } from './lib/show.js';
 
-export const options = { iterations: 2, userAgent: 'test' };
+export const options = { userAgent: 'test' };
 
 export default function () {
   const mirror = (body, params) => http.post(`${BASE}/mirror`, body, params);
   const basics = (r) => [r.status, r.status_text, r.proto, r.url, r.body, r.error, r.error_code];
-  const cookies = (params, path = '') =>
-    http
-      .get(BASE + path, params)
-      .json('headers.cookie')
-      ?.split('; ')
-      .sort();
   const data = mirror('{"a":[{"b":1},{"b":2,"c":"x"}],"n":null,"d.e":3}');
   const paths = [
     'a.0.b',
@@ -27,7 +21,6 @@ export default function () {
     '@this',
     'a|0',
   ];
-  const jar = new http.CookieJar();
   show({
     basics: () => [200, 204, 404].map((status) => basics(http.get(`${BASE}/mirror?status=${status}`))),
     copies: () => [basics({ ...mirror('a') }), basics(JSON.parse(JSON.stringify(mirror('b'))))],
@@ -44,16 +37,5 @@ export default function () {
     discarded: () => mirror('1', { responseType: 'none' }).json(),
     binary: () => [...new Uint8Array(mirror('é', { responseType: 'binary' }).body)],
     gzip: () => http.post(`${BASE}/mirror?content-encoding=gzip`, 'packed').body,
-    jarIsEmptyInEachIteration: () => cookies(),
-    setCookie: () => ({
-      ...http.get(`${BASE}/?set-cookie=a%3Db;Path=/;Max-Age=100;HttpOnly`).cookies.a[0],
-      expires: 0,
-    }),
-    added: () => cookies({ cookies: { a: 'z' }, headers: { Cookie: 'h=1' } }),
-    replaced: () => cookies({ cookies: { a: { value: 'z', replace: true } } }),
-    afterRedirect: () => cookies({}, '/?status=302&location=/&set-cookie=session%3D1'),
-    ownJar: () =>
-      [jar.set(BASE, 'own', '1', { path: '/cart' }), cookies({ jar }), cookies({ jar }, '/cart/1')].slice(1),
-    deleted: () => (http.cookieJar().delete(BASE, 'a'), http.cookieJar().cookiesForURL(BASE)),
   });
 }
