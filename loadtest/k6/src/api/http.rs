@@ -24,6 +24,7 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
         ("asyncRequest", async_request),
         ("batch", batch),
         ("redirectsOf", response::redirects_of),
+        ("textOf", response::text_of),
         ("url", url),
         ("file", body::file),
         ("cookieJar", |call| {

@@ -6,8 +6,10 @@
 
 use std::borrow::Cow;
 
+use encoding_rs::{Encoding, UTF_8};
+use mime::{CHARSET, Mime};
 use reqwest::StatusCode;
-use reqwest::header::{HeaderMap, HeaderName};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName};
 use rquickjs::function::This;
 use rquickjs::object::{Accessor, Property};
 use rquickjs::{Function, Null, Object, Persistent, Result, Value};
@@ -25,6 +27,8 @@ const JSON_CACHE_KEY: &str = "__json";
 const BUILD_KEY: &str = "__build";
 /// The index with which that function builds the list of redirects, which is not a member.
 const REDIRECTS_INDEX: usize = LAZY_MEMBERS.len();
+/// The index with which it decodes a body that is not UTF-8.
+const DECODED_BODY_INDEX: usize = REDIRECTS_INDEX + 1;
 
 type BuildMember = for<'js> fn(&Call<'js>, &Transfer) -> Result<Value<'js>>;
 
@@ -64,12 +68,19 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
         call.vu.test.log_failure("WARN", message);
     }
 
-    let body = std::mem::take(&mut reply.body);
+    let bytes = std::mem::take(&mut reply.body);
     let body = match params.body_type {
         _ if reply.error.is_some() || matches!(reply.status, 204 | 304) => call.to_js(Null),
         BodyType::None => call.to_js(Null),
-        BodyType::Text => call.to_js(&*String::from_utf8_lossy(&body)),
-        BodyType::Binary => call.to_array_buffer(&body),
+        BodyType::Text => match str::from_utf8(&bytes) {
+            Ok(text) => call.to_js(text),
+            Err(_) => {
+                // Only `text_of` needs these bytes again.
+                reply.body = bytes;
+                call.to_js(&*String::from_utf8_lossy(&reply.body))
+            }
+        },
+        BodyType::Binary => call.to_array_buffer(&bytes),
     };
 
     let (prototype, traps) = prototype_and_traps(call)?;
@@ -79,6 +90,7 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
     let build = call.function(move |call| match call.number(0)? as usize {
         index @ ..REDIRECTS_INDEX => LAZY_MEMBERS[index].1(call, &transfer),
         REDIRECTS_INDEX => redirects(call, &transfer),
+        DECODED_BODY_INDEX if !transfer.reply.body.is_empty() => call.to_js(&*decode(&transfer.reply)),
         _ => call.to_js(()),
     });
     response.prop(BUILD_KEY, Property::from(build?))?;
@@ -93,6 +105,20 @@ pub(super) fn redirects_of<'js>(call: &Call<'js>) -> Result<Value<'js>> {
         Some(build) => build.call((REDIRECTS_INDEX,)),
         None => call.to_js(()),
     }
+}
+
+/// `http.textOf(response)`, which k6 lacks: a text body in its declared charset, with HTML entities resolved.
+pub(super) fn text_of<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    let response: Object = call.arg(0).get()?;
+    let decoded: Option<String> = response.get::<_, Function>(BUILD_KEY)?.call((DECODED_BODY_INDEX,))?;
+    let text = decoded.map_or_else(|| response.get("body"), Ok)?;
+    call.to_js(&*html_escape::decode_html_entities(&text))
+}
+
+fn decode(reply: &Reply) -> Cow<'_, str> {
+    let mime = reply.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.parse::<Mime>().ok());
+    let encoding = mime.and_then(|mime| Encoding::for_label(mime.get_param(CHARSET)?.as_str().as_bytes()));
+    encoding.unwrap_or(UTF_8).decode(&reply.body).0
 }
 
 /// Lists the redirects that were followed, each as `{ status, url }`. A login is redacted, because
