@@ -1,14 +1,14 @@
-// Does your shop sell more tickets than it has seats, or count a repeated purchase twice?
+// Does your shop sell more tickets than it has seats, or sell or charge a repeated purchase twice?
 // This buys every seat. Run it against a test copy of your shop, and reset that before each run.
 //
 //   loadtest race http://127.0.0.1:3000/buy --seats 10 --script own-shop.js
 //   k6 run own-shop.js -e URL=http://127.0.0.1:3000/buy -e SEATS=10
 //
 // With `k6 run` or `loadtest run`, variables replace the flags of `loadtest race --help`: URL, METHOD, BODY,
-// HEADERS, SEATS (default: 1), BUYERS, TWICE, SOLD_TEXT, REFUSED_TEXT, SEAT_FIELD, COUNT_URL, COUNT_WAIT and
-// QUEUED=1. Separate URLs with commas or spaces. HEADERS has one `Name: value` on each line, where a typed \n
-// also ends a line. It can also be a JSON list or object. BODY is sent as JSON, unless HEADERS has another
-// Content-Type.
+// HEADERS, SEATS (default: 1), BUYERS, TWICE, SOLD_TEXT, REFUSED_TEXT, SEAT_FIELD, COUNT_URL, CHARGES_URL,
+// COUNT_WAIT and QUEUED=1. Separate URLs with commas or spaces. HEADERS has one `Name: value` on each line, where
+// a typed \n also ends a line. It can also be a JSON list or object. BODY is sent as JSON, unless HEADERS has
+// another Content-Type.
 //
 // docs/your-service.md explains the results, and has a complete example.
 /* eslint no-unused-vars: off -- the imports are for your steps */
@@ -24,10 +24,10 @@ const shop = {
   // reset() { http.post('http://127.0.0.1:3000/reset', JSON.stringify({ seats: SEATS })); },
 
   // Runs before each purchase, and may change its method, url, body and headers. Each buyer has its own
-  // cookies. A buyer has a number, a seat and a key, and the functions get(path), post(path, body),
-  // request(method, path, body) and cookie(name). A body that is an object is sent as a form. If a step does
-  // not work, throw an error: the run then cannot pass. Buyers wait up to 2 minutes for each other. The part
-  // of a run before the final burst may take 5 minutes, and so may the part after it.
+  // cookies. A buyer has a number, a seat, a quantity and a key, and the functions get(path),
+  // post(path, body), request(method, path, body) and cookie(name). A body that is an object is sent as a
+  // form. If a step does not work, throw an error: the run then cannot pass. Buyers wait up to 2 minutes for
+  // each other. The part of a run before the final burst may take 5 minutes, and so may the part after it.
   // prepare(buyer, purchase) {
   //   const login = buyer.post('/login', { user: `buyer-${buyer.number}` });
   //   if (login.status !== 200) throw new Error(`the login got ${show(login)}`);
@@ -40,11 +40,17 @@ const shop = {
   // Must be true if prepare() uses buyer.seat.
   // hasNamedSeats: true,
 
+  // Must be true if prepare() uses buyer.quantity. Some buyers then want two seats.
+  // hasCarts: true,
+
   // Recognises a sale by its response, after all redirects.
   // isSale(res) { return res.url.includes('/thank-you'); },
 
   // Returns the number of tickets in the shop's own records, as --count does.
   // countTickets() { return http.get('http://127.0.0.1:3000/tickets').json('sold'); },
+
+  // Returns the number of payments that were taken and not returned, as --charges does.
+  // countCharges() { return http.get('http://127.0.0.1:3000/payments').json('kept'); },
 };
 
 export const { options, setup, rush, teardown, handleSummary } = race(shop);

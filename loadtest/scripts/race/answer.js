@@ -2,18 +2,20 @@
 import { problemOf } from './problem.js';
 import { moveOf } from './redirects.js';
 import { seatsIn } from './seats.js';
-import { REFUSED_TEXT, SOLD_TEXT } from './settings.js';
 import { leavesOf, oneLine, parseJson } from './text.js';
+import { userTextsIn } from './wording.js';
 
 /**
  * @import { Response } from 'k6/http'
- * @typedef {'first' | 'repeat' | 'probe' | 'crowd' | 'rush' | 'rest' | 'replay' | 'return'} Step
+ * @typedef {'first' | 'repeat' | 'probe' | 'crowd' | 'rush' | 'cart' | 'rest' | 'replay' | 'return'} Step
  * @typedef {object} Answer
- * @property {{number: number, seat: number}} buyer
+ * @property {{number: number, seat: number, quantity: number}} buyer
  * @property {Step} step the part of the run that has sent the purchase
  * @property {number} status 0 if there was no answer
  * @property {'sale' | 'refusal' | null} stated what it is, if the user or the status says so
  * @property {boolean} isNamed whether the user says so
+ * @property {boolean} hasSoldText
+ * @property {boolean} hasRefusedText
  * @property {'sold out' | 'login' | 'rate limit'} [reason] why the shop refuses, if that is known
  * @property {string} [problem] the same for rejections with one RFC 9457 problem type
  * @property {import('./redirects.js').Redirect} [move] where the shop sent the purchase instead
@@ -35,13 +37,8 @@ const TEXT_MAX = 20_000;
  * @param {boolean} [isSale]
  * @returns {Answer}
  */
-export function answerOf(res, { number, seat, key }, step, isSale) {
-  const whole = `${res.body ?? ''}\n${redirectOf(res)}`;
-  const hasRefusedText = REFUSED_TEXT && whole.includes(REFUSED_TEXT);
-  // The last sale may also say "sold out". But "fully booked" does not say "booked".
-  const hasSoldText =
-    SOLD_TEXT &&
-    (REFUSED_TEXT?.includes(SOLD_TEXT) ? whole.replaceAll(REFUSED_TEXT, ' ') : whole).includes(SOLD_TEXT);
+export function answerOf(res, { number, seat, quantity, key }, step, isSale) {
+  const { hasSoldText, hasRefusedText } = userTextsIn(res, redirectOf(res));
   /** @type {Answer['stated']} */
   let stated = null;
   if ((hasSoldText && res.status < 500) || (isSale && !hasRefusedText)) stated = 'sale';
@@ -69,13 +66,25 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   );
   const cause = hasRefusedText ? 'sold out' : obstacleOf(res);
   const reason = stated === 'sale' ? undefined : cause;
-  const buyer = { number, seat };
-  const seats = seatsIn(json);
-  const problem = problemOf(res, json);
   // A redirect to the login page has its own advice.
   const move = cause === 'login' ? undefined : moveOf(res);
-  const { status } = res;
-  return { buyer, step, status, stated, isNamed, reason, problem, move, form, words, seats, text, echoes };
+  return {
+    buyer: { number, seat, quantity },
+    step,
+    status: res.status,
+    stated,
+    isNamed,
+    hasSoldText,
+    hasRefusedText,
+    reason,
+    problem: problemOf(res, json),
+    move,
+    form,
+    words,
+    seats: seatsIn(json, quantity),
+    text,
+    echoes,
+  };
 }
 
 /**

@@ -16,22 +16,28 @@ import { unknown } from './thresholds.js';
  *   prepare?(buyer: Buyer, purchase: Purchase): Response | void,
  *   isSale?(res: Response): boolean,
  *   countTickets?(): unknown,
+ *   countCharges?(): unknown,
  *   hasNamedSeats?: boolean,
+ *   hasCarts?: boolean,
  * }} Shop
  * @import { Answer, Step } from './answer.js'
  * @typedef {{
  *   request?(meetingPoint: string): ObjectBatchRequest,
  *   read(res: Response, step: Step): Answer,
+ *   missesMeeting?: boolean,
  * }} Prepared
  */
 
 const TIMEOUT_CODE = 1050;
 http.setResponseCallback(http.expectedStatuses({ min: 200, max: 499 }));
 
-/** @param {number} number @param {number} seat @param {string} key */
-export function newBuyer(number, seat, key = crypto.randomUUID()) {
+/** How many earlier steps with the tag `together` this virtual user has sent. */
+let taggedSteps = 0;
+
+/** @param {number} number @param {number} seat @param {{quantity?: number, key?: string}} [options] */
+export function newBuyer(number, seat, { quantity = 1, key = crypto.randomUUID() } = {}) {
   const jar = new http.CookieJar();
-  const url = fill(URLS[number % URLS.length], { number, seat, key });
+  const url = fill(URLS[number % URLS.length], { number, seat, quantity, key });
   const origin = originOf(url);
   /**
    * @param {string} method
@@ -42,6 +48,7 @@ export function newBuyer(number, seat, key = crypto.randomUUID()) {
    */
   const request = (method, path, body, params) => {
     const res = http.request(method, path.startsWith('/') ? origin + path : path, body, { jar, ...params });
+    if (params?.tags?.together) taggedSteps++;
     const move = ROUND > 0 && params?.tags?.together && moveOf(res);
     if (move) doubt(aboutMove('the steps with the tag `together`', move));
     return res;
@@ -49,6 +56,7 @@ export function newBuyer(number, seat, key = crypto.randomUUID()) {
   return {
     number,
     seat,
+    quantity,
     key,
     jar,
     url,
@@ -63,11 +71,12 @@ export function newBuyer(number, seat, key = crypto.randomUUID()) {
   };
 }
 
-/** @param {string} text @param {{number: number, seat: number, key: string}} buyer */
-export function fill(text, { number, seat, key }) {
+/** @param {string} text @param {{number: number, seat: number, quantity: number, key: string}} buyer */
+export function fill(text, { number, seat, quantity, key }) {
   return text
     .replace(/{buyer}/g, String(number))
     .replace(/{seat}/g, String(seat))
+    .replace(/{quantity}/g, String(quantity))
     .replace(/{key}/g, key);
 }
 
@@ -103,7 +112,7 @@ export function prepare(shop, buyer) {
       throw new Error('prepare() must return nothing, or the response that rejects the buyer');
     }
     if (isLost(answerOf(refusal, buyer, 'first'))) throw new Error(`an earlier step got ${show(refusal)}`);
-    return { read: (_, step) => answerOf(refusal, buyer, step, false) };
+    return { read: (_, step) => answerOf(refusal, buyer, step, false), missesMeeting: taggedSteps === 0 };
   }
   const { method, body } = purchase;
   /** @type {Record<string, string>} k6 sends an object as a form. */

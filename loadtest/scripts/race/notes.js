@@ -10,10 +10,12 @@ import { check } from 'k6';
  *   secondTickets: number,
  *   isLate?: boolean,
  * }} Count
+ * @typedef {{before: number, after: number, expected: number} | {error: string}} Charges
  * @typedef {{
  *   answer?: import('./answer.js').Answer,
  *   doubt?: string,
  *   count?: Count,
+ *   charges?: Charges,
  *   isLate?: boolean,
  *   remembersBuyers?: boolean,
  *   hasEnded?: boolean,

@@ -1,4 +1,5 @@
 // Finds what a user should know beside the verdict. Nothing here changes the verdict.
+import { isCart } from './carts.js';
 import { BODY, HEADERS, SEATS, SOLD_TEXT, URLS } from './settings.js';
 import { soldOutTest } from './shapes.js';
 import { buyersOf, ofKind } from './tickets.js';
@@ -30,7 +31,7 @@ export function mayHitUserLimit(shop) {
  */
 export function mayMatchRejections(readings) {
   const matches = ofKind(readings, 'sale', 'order').filter(({ isNamed }) => isNamed);
-  const shapes = new Set(matches.map(({ shape }) => shape));
+  const shapes = new Set(matches.filter((answer) => !isCart(answer)).map(({ shape }) => shape));
   return Boolean(SOLD_TEXT) && shapes.size > 1 && !ofKind(readings, 'refusal').some(soldOutTest(readings));
 }
 
@@ -52,7 +53,10 @@ export function refusedBeforeSale(readings, hasNamedSeats) {
     const lastSale = lastSales.get(seat);
     if (answer.kind === 'sale' && !lastSale) lastSales.set(seat, answer);
     const isBeforeSale = lastSale && lastSale.batch !== answer.batch;
-    if (isBeforeSale && !holders.has(answer.buyer.number) && isSoldOut(answer)) refused.push(answer);
+    // A cart may not fit where a later buyer does.
+    if (isBeforeSale && !isCart(answer) && !holders.has(answer.buyer.number) && isSoldOut(answer)) {
+      refused.push(answer);
+    }
   }
   return buyersOf(refused);
 }

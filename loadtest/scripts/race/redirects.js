@@ -14,6 +14,7 @@ const MOVED = [301, 307, 308];
 
 /** k6 lacks this function, and also meeting points. */
 const { redirectsOf } = /** @type {{redirectsOf?(res: Response): Redirect[]}} */ (http);
+export const HAS_MEETING_POINTS = Boolean(redirectsOf);
 
 /**
  * Returns where the shop sent this request instead of handling it, if it did.

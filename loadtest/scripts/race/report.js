@@ -1,8 +1,9 @@
 // Prints the evidence and the verdict, for a terminal of 80 columns.
 import { isLost } from './answer.js';
+import { LONG_WAIT_S } from './count.js';
 import { mayHitUserLimit, mayMatchRejections } from './observations.js';
 import { aboutComparedSeats } from './seats.js';
-import { ROUND, SEATS, TWICE, VERDICT_FILE, setting } from './settings.js';
+import { REFUSED_TEXT, ROUND, SEATS, SOLD_TEXT, TWICE, VERDICT_FILE, setting } from './settings.js';
 import { lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
 import { buyersOf, ofKind } from './tickets.js';
@@ -34,15 +35,16 @@ const SOLD_TEXT_WARNING =
 /** @param {Summary} data @param {Shop} shop */
 export function report(data, shop) {
   const verdict = judge(data, shop);
-  const unlessFailed = verdict.doubt ? 'unknown' : 'pass';
-  const result = verdict.isOversold || verdict.secondTickets ? 'fail' : unlessFailed;
+  const { result } = verdict;
   const meetsThresholds = Object.values(data.metrics).every(({ thresholds }) =>
     Object.values(thresholds ?? {}).every(({ ok }) => ok),
   );
   const countFlags = VERDICT_FILE ? "--count URL or --count-command 'COMMAND'" : setting('COUNT_URL', 'URL');
   const advice = [
+    ...aboutMissingTexts(verdict),
     verdict.conflict,
     verdict.doubt,
+    result === 'unknown' && verdict.money?.doubt,
     !VERDICT_FILE &&
       meetsThresholds !== (result === 'pass') &&
       'The exit status comes from thresholds, which disagree with this verdict. Use `loadtest race`.',
@@ -54,6 +56,8 @@ export function report(data, shop) {
     result === 'pass' && mayHitUserLimit(shop) && USER_LIMIT_WARNING,
     aboutRateLimit(verdict),
     aboutRepeats(verdict),
+    aboutCharges(verdict, shop),
+    result === 'pass' && aboutUntested(verdict, shop),
     aboutEarlyRefusals(verdict),
     result === 'pass' && !shop.hasNamedSeats && aboutComparedSeats(ofKind(verdict.readings, 'sale')),
     !shop.hasCount &&
@@ -64,6 +68,7 @@ export function report(data, shop) {
       'With so few seats, a lost update can go undetected. Use more seats.',
     // `loadtest race` sums up the rounds.
     result === 'pass' && !__ENV.ROUND && 'The last seat was contested once. A short race needs several runs.',
+    verdict.money?.isOvercharged && 'How to charge once: docs/sql-shop.md#buy-and-retry',
     verdict.isOversold && 'How to fix it: docs/strategies.md#you-may-need-no-lock',
   ];
   const paragraphs = [
@@ -155,15 +160,17 @@ function example({ status, text }, mark = '') {
 }
 
 /** @param {Verdict} verdict */
-function aboutRun({ meetings, count, readings, competitors }) {
+function aboutRun({ meetings, count, readings, competitors, quantity }) {
   const rush = readings.filter(({ step }) => step === 'rush');
   const time = meetings?.[0]?.sent ? ` within ${meetings[0].within_ms.toFixed(1)} ms` : '';
   const moved = buyersOf(rush.filter(({ move }) => move));
   const contest = moved
     ? `. ${moved} of them were redirected to another URL.`
-    : `${time}. ${competitors} of them competed for a free seat.`;
+    : `${time}. ${competitors} of them competed for ${quantity > 1 ? 'free seats' : 'a free seat'}.`;
   return [
-    rush.length ? `Final burst: ${buyersOf(rush)} buyers${contest}` : 'No buyer reached the final burst.',
+    rush.length
+      ? `Final burst: ${buyersOf(rush)} ${quantity > 1 ? `carts of ${quantity}` : 'buyers'}${contest}`
+      : 'No buyer reached the final burst.',
     count && `Ticket count: ${count.before} before the run, and ${count.after} after it.`,
     meetings?.some((point) => point.incomplete_groups) &&
       'Warning: some buyers were too slow to join the final burst.',
@@ -215,16 +222,56 @@ function aboutSharedSeat(shared) {
 }
 
 /** @param {Verdict} verdict */
-function aboutRepeats({ secondTickets, countsOnce }) {
-  if (TWICE === 0) {
-    return `A repeated purchase was not tested${SEATS === 1 ? ': that needs 2 seats or more' : ''}.`;
-  }
+function aboutRepeats({ secondTickets, countsOnce, count, money, readings }) {
+  if (TWICE === 0) return undefined;
   if (secondTickets) {
-    return `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.`;
+    const hasOneId =
+      count && !ofKind(readings, 'second ticket').length && readings.some(({ repeatsId }) => repeatsId);
+    return (
+      `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.` +
+      (hasOneId
+        ? `\nIts responses show only one. If you counted payments, use ${setting('CHARGES_URL')}.`
+        : '')
+    );
   }
-  return countsOnce
-    ? 'A repeated purchase counts once.'
-    : 'Unknown: could not tell whether a repeated purchase counts twice.';
+  if (!countsOnce) return 'Unknown: could not tell whether a repeated purchase counts twice.';
+  const mayChargeTwice = money?.isOvercharged || money?.doubt;
+  return mayChargeTwice ? 'A repeated purchase gets no second ticket.' : 'A repeated purchase counts once.';
+}
+
+/** @param {Verdict} verdict @param {Shop} shop */
+function aboutCharges({ money, result }, { hasCharges }) {
+  const { charges = 0, purchases = 0 } = money ?? {};
+  const total = `${amount(charges, 'charge')} for ${amount(purchases, 'purchase')}`;
+  if (money?.isOvercharged) {
+    return (
+      `Overcharged: your shop kept ${total} that could have tickets. ` +
+      'Buyers were charged twice, or charged without a ticket. ' +
+      `If its refunds take more than ${LONG_WAIT_S} seconds, raise ${setting('COUNT_WAIT')}.`
+    );
+  }
+  if (result === 'pass') return money && `No extra charge: your shop kept ${total}.`;
+  return hasCharges && result === 'unknown' && 'Unknown: could not tell whether each buyer is charged once.';
+}
+
+/** @param {Verdict} verdict @param {Shop} shop */
+function aboutUntested({ quantity }, { hasCharges, hasCarts, hasNamedSeats }) {
+  const withoutCarts = hasNamedSeats ? '{quantity} in place of {seat}' : '{quantity}';
+  const untested = [
+    TWICE === 0 && `repeats (${SEATS === 1 ? '2 seats or more' : setting('TWICE')})`,
+    !hasCharges && `charges (${setting('CHARGES_URL')})`,
+    quantity === 1 && `carts (${hasCarts ? 'the shop rejected one' : withoutCarts})`,
+  ].filter(Boolean);
+  return untested.length > 0 && `Not tested: ${untested.join('; ')}.`;
+}
+
+/** @param {Verdict} verdict */
+function aboutMissingTexts({ readings }) {
+  if (!readings.some(({ status }) => status)) return [];
+  return [
+    SOLD_TEXT && !readings.some(({ hasSoldText }) => hasSoldText) && 'SOLD_TEXT',
+    REFUSED_TEXT && !readings.some(({ hasRefusedText }) => hasRefusedText) && 'REFUSED_TEXT',
+  ].map((name) => name && `No response contains the text of ${setting(name)}.`);
 }
 
 /** @param {(string | false | undefined)[]} texts */

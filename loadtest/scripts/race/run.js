@@ -3,50 +3,67 @@
 import exec from 'k6/execution';
 import { isLost, isSuccess } from './answer.js';
 import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
-import { readCount, stableCount } from './count.js';
+import { repeatersBesideCarts } from './carts.js';
+import { CHARGES, TICKETS, hasCounter, readCount, stableCount } from './count.js';
+import { HAS_LONE_PURCHASE, HIGHEST_BUYER, lateBuyer, leaveLastSeats, likelySeats } from './crowd.js';
 import { note } from './notes.js';
 import { report } from './report.js';
-import { BUYERS, COUNT_URL, ROUND, SEATS, TEMPLATE, TWICE } from './settings.js';
-import { likelySales, readShapes } from './shapes.js';
+import { BUYERS, ROUND, SEATS, TEMPLATE, TWICE } from './settings.js';
+import { readShapes } from './shapes.js';
 import { oneLine } from './text.js';
-import { counted, measure, soldTwice, thresholds } from './thresholds.js';
-import { buyersOf, ofKind, readTickets } from './tickets.js';
+import {
+  counted,
+  extraCharges,
+  measure,
+  measureRush,
+  measureSoldOut,
+  soldTwice,
+  thresholds,
+  unknown,
+} from './thresholds.js';
+import { ofKind, readTickets } from './tickets.js';
+import { SEVERAL_SEATS } from './totals.js';
 
 export { show } from './answer.js';
 export { SEATS };
 
 /**
  * @import { Answer, Step } from './answer.js'
- * @typedef {import('./buyer.js').Shop & {hasCount: boolean, hasNamedSeats: boolean}} Shop
+ * @typedef {import('./buyer.js').Shop & import('./verdict.js').Shop & {repeaters: number}} Shop
  * @typedef {{
  *   answers: Answer[],
  *   buyers: number,
  *   hasKeys: boolean,
  *   countBefore: number,
+ *   chargesBefore: number,
  *   secondTickets: number,
  *   crowd: number,
  *   alone: number,
  *   taken: number,
+ *   quantity: number,
  *   hasFailed?: boolean,
  *   repeater?: {number: number, seat: number, key?: string},
  * }} Start before the rush
  */
-
-/** `loadtest race --help` promises this, so that users know how many accounts to create. */
-const HIGHEST_BUYER = TWICE + BUYERS + SEATS + 1;
-/** The crowd needs two seats, and the rush one. */
-const HAS_LONE_PURCHASE = SEATS >= TWICE + 4;
-/** With named seats, this many of the buyers beyond the seats stay in the rush. Others can join the crowd. */
-const RUSH_RESERVE = 8;
-const RIVALS_PER_SEAT_MAX = 2;
 
 /** Returns what a k6 script exports. @param {import('./buyer.js').Shop} steps */
 export function race(steps) {
   if (__ENV.NEEDS_RESET && !steps.reset) {
     throw new Error('--rounds needs --reset, --reset-command, or reset() in a script');
   }
-  const hasCount = Boolean(COUNT_URL || steps.countTickets);
-  const shop = { ...steps, hasCount, hasNamedSeats: steps.hasNamedSeats || TEMPLATE.includes('{seat}') };
+  const hasNamedSeats = steps.hasNamedSeats || TEMPLATE.includes('{seat}');
+  const hasCarts = steps.hasCarts || TEMPLATE.includes('{quantity}');
+  if (hasCarts && hasNamedSeats) {
+    throw new Error('carts ({quantity}) and named seats ({seat}) cannot be tested in one run');
+  }
+  const shop = {
+    ...steps,
+    hasNamedSeats,
+    hasCarts,
+    hasCount: hasCounter(steps, TICKETS),
+    hasCharges: hasCounter(steps, CHARGES),
+    repeaters: hasCarts ? repeatersBesideCarts() : TWICE,
+  };
   return {
     options: {
       scenarios: { rush: { executor: 'per-vu-iterations', exec: 'rush', vus: BUYERS, iterations: 1 } },
@@ -55,7 +72,7 @@ export function race(steps) {
       // An open connection would block a server with one thread. And k6 silently repeats a purchase if a
       // reused one is closed.
       noConnectionReuse: true,
-      thresholds: thresholds(hasCount),
+      thresholds: thresholds(shop.hasCount),
     },
     setup: () => begin(shop),
     rush: (/** @type {Start} */ start) => start.hasFailed || attempt(() => rush(shop, start)),
@@ -70,17 +87,18 @@ export function race(steps) {
  */
 function begin(shop) {
   shop.reset?.();
-  const countBefore = shop.hasCount ? readCount(shop) : 0;
   /** @type {Start} */
   const start = {
     answers: [],
     buyers: 0,
     hasKeys: false,
-    countBefore,
+    countBefore: shop.hasCount ? readCount(shop, TICKETS) : 0,
+    chargesBefore: shop.hasCharges ? readCount(shop, CHARGES) : 0,
     secondTickets: 0,
     crowd: 0,
     alone: 0,
     taken: 0,
+    quantity: 1,
   };
   if (!shop.hasNamedSeats && /seat(s|_?id|_?no|_?number)?["\s:=/[]+[\w-]*{buyer}/i.test(TEMPLATE)) {
     doubt('Each buyer requested a different seat, so none competed. Use {seat} for the seat number.');
@@ -89,11 +107,15 @@ function begin(shop) {
     if (HAS_LONE_PURCHASE) {
       start.answers.push(...buy(shop, earlyBuyer(start), 'first', false, 1));
       if (!start.answers.some(isSuccess)) return;
+      // Later, these seats would look like the second ticket of a repeat.
+      if (shop.hasCount && readCount(shop, TICKETS) - start.countBefore > start.answers.length) {
+        return doubt(`One purchase raised the ticket count by more than 1. ${SEVERAL_SEATS}`);
+      }
     }
     if (ROUND > 0) repeatPurchases(shop, start);
   });
   start.hasFailed = start.buyers > 0 && !start.answers.some(isSuccess);
-  if (!start.hasFailed) attempt(() => leaveOneSeat(shop, start));
+  if (!start.hasFailed) attempt(() => leaveLastSeats(shop, start));
   return start;
 }
 
@@ -109,15 +131,17 @@ function earlyBuyer(start) {
  * @param {Start} start
  */
 function repeatPurchases(shop, start) {
-  for (let turn = 1; turn <= TWICE; turn++) {
+  for (let turn = 1; turn <= shop.repeaters; turn++) {
     const buyer = earlyBuyer(start);
     const purchase = prepare(shop, buyer);
     // The first of several buyers waits for its answer, as in a retry. The others click twice.
-    const clicks = turn === 1 && TWICE > 1 ? [purchase] : [purchase, purchase];
+    const clicks = turn === 1 && shop.repeaters > 1 ? [purchase] : [purchase, purchase];
     const meeting = clicks.length > 1 ? 'the same purchase twice' : '';
     // A crowd of one could show no lost update, so it comes now.
     const crowd =
-      turn === TWICE && SEATS - start.buyers === 2 && ROUND !== 2 ? [prepare(shop, earlyBuyer(start))] : [];
+      turn === shop.repeaters && SEATS - start.buyers === 2 && ROUND !== 2
+        ? [prepare(shop, earlyBuyer(start))]
+        : [];
     let copies = send([...clicks, ...crowd], 'first', meeting);
     for (const other of crowd) start.answers.push(...withRetries(copies.splice(-1), other));
     if (crowd.length && !copies.some(isSuccess)) copies = send(clicks, 'first', meeting);
@@ -137,7 +161,10 @@ function repeatPurchases(shop, start) {
     if (shop.hasCount) {
       const expected = start.countBefore + start.buyers;
       // To save time, only two turns wait. The last one sees each ticket that a queue has delayed.
-      const count = turn === 1 || turn === TWICE ? stableCount(shop, expected) : readCount(shop);
+      const count =
+        turn === 1 || turn === shop.repeaters
+          ? stableCount(shop, TICKETS, expected)
+          : readCount(shop, TICKETS);
       start.secondTickets = Math.max(0, count - expected);
       if (start.secondTickets) return;
     } else {
@@ -152,81 +179,14 @@ function repeatPurchases(shop, start) {
   }
 }
 
-/**
- * 3. A crowd buys all seats but one at once, which shows a lost update. Lone buyers replace those that are
- * refused. With more seats left, a few workers could sell them in full turns, so that no buyers meet at the
- * last one.
- * @param {Shop} shop
- * @param {Start} start
- */
-function leaveOneSeat(shop, start) {
-  const goal = ROUND === 0 ? SEATS : SEATS - 1;
-  start.taken = buyersOf(start.answers.filter(isSuccess)) + start.secondTickets;
-  if (ROUND === 2 || goal === 0) return;
-  const seats = ROUND > 0 ? goal - Math.max(start.buyers, start.taken) : 0;
-  const spareBuyers = BUYERS - SEATS - RUSH_RESERVE;
-  // Each contested seat is another chance to hit a short race.
-  const hasProbe = shop.hasNamedSeats && HAS_LONE_PURCHASE && seats > 0 && spareBuyers > 1;
-  const hasRivals = hasProbe && clearlyRejectsTakenSeat(shop, TWICE + 1, start.hasKeys);
-  const size = seats + (hasRivals ? Math.min(spareBuyers - 1, RIVALS_PER_SEAT_MAX * seats) : 0);
-  const probes = hasProbe ? 1 : 0;
-  start.crowd = probes + size;
-  // Requests for one seat are adjacent, so that they overlap even in a shop with few workers.
-  const crowd = Array.from({ length: size }, (_, at) =>
-    prepare(shop, newBuyer(TWICE + 1 + probes + at, 2 + Math.floor((at * seats) / size))),
-  );
-  const answers = send(crowd, 'crowd', 'all seats but one').flatMap((answer, at) =>
-    withRetries([answer], crowd[at], start.hasKeys),
-  );
-  addTaken(shop, start, answers);
-  while (!shop.hasNamedSeats && start.taken < goal) {
-    const own = buy(shop, lateBuyer(start), 'crowd', start.hasKeys);
-    answers.push(...own);
-    if (addTaken(shop, start, own) < 1) break;
-  }
-  // Each VU gets a copy of `start`, so it keeps only one example.
-  start.answers.push(...answers.splice(0, 1));
-  if (!shop.hasCount) measure(answers, start.answers);
-}
+// 3. A crowd buys all but the last seats: see crowd.js.
 
-/**
- * Requests the first buyer's seat again. Rivals join the crowd only if a 4xx or the user's text identifies
- * this rejection: "seat taken" can differ from the final "sold out", and would then be mistaken for a sale.
- * @param {Shop} shop
- * @param {number} buyer
- * @param {boolean} hasKeys
- */
-function clearlyRejectsTakenSeat(shop, buyer, hasKeys) {
-  return buy(shop, newBuyer(buyer, SEATS), 'probe', hasKeys).at(-1)?.stated === 'refusal';
-}
-
-/**
- * Returns the seats that these answers took, and waits for a queue.
- * @param {Shop} shop
- * @param {Start} start
- * @param {Answer[]} answers
- */
-function addTaken(shop, start, answers) {
-  const before = start.countBefore + start.taken;
-  const accepted = answers.filter(({ stated }) => stated !== 'refusal');
-  const namedSeats = new Set(accepted.map(({ buyer }) => buyer.seat));
-  const expected = before + (shop.hasNamedSeats ? namedSeats.size : buyersOf(accepted));
-  const added = shop.hasCount
-    ? stableCount(shop, expected, expected) - before
-    : buyersOf(
-        likelySales(readTickets([...start.answers, ...answers]).readings).filter(
-          ({ step }) => step === 'crowd',
-        ),
-      );
-  start.taken += added;
-  return added;
-}
-
-/** 4. The rush: all other buyers want the last seat at once. @param {Shop} shop @param {Start} start */
+/** 4. The rush: all other buyers want the last seats at once. @param {Shop} shop @param {Start} start */
 function rush(shop, start) {
   if (ROUND === 0 || exec.vu.idInTest <= start.crowd) return;
-  const purchase = prepare(shop, newBuyer(TWICE + exec.vu.idInTest, 1));
+  const purchase = prepare(shop, newBuyer(TWICE + exec.vu.idInTest, 1, { quantity: start.quantity }));
   const answers = withRetries(send([purchase], 'rush', 'more buyers than seats'), purchase, start.hasKeys);
+  measureRush(answers[0], purchase);
   if (!shop.hasCount) measure(answers, start.answers);
 }
 
@@ -237,7 +197,8 @@ function rush(shop, start) {
  */
 function finish(shop, start) {
   const answers = [...start.answers];
-  if (!start.hasFailed) attempt(() => answers.push(...buyTheRest(shop, start)));
+  if (!start.hasFailed) attempt(() => answers.push(...buyLastCarts(shop, start), ...buyTheRest(shop, start)));
+  measureSoldOut(answers);
   if (ROUND === 0 && !shop.hasCount) note({ remembersBuyers: remembersBuyers(shop, start, answers) });
   if (shop.hasCount) attempt(() => countAgain(shop, start));
   else {
@@ -246,6 +207,7 @@ function finish(shop, start) {
       ...(readTickets(answers).isSoldOut ? replay(shop, start.repeater, ['replay', 'replay']) : []),
     ]);
   }
+  if (shop.hasCharges && !start.hasFailed) countCharges(shop, start);
   note({ hasEnded: true });
 }
 
@@ -261,12 +223,19 @@ function remembersBuyers(shop, start, answers) {
   return again.some(isSuccess) && readShapes([...answers, ...again]).at(-1)?.kind !== 'refusal';
 }
 
-/** The first early buyer has used one of these numbers, and the highest seat. @param {Start} start */
-function lateBuyer(start) {
-  const turn = ++start.alone;
-  const number = TWICE + BUYERS + Math.min(start.buyers, 1) + turn;
-  // The check of a reset has no rush, so it continues with the numbers of those buyers.
-  return newBuyer(number > HIGHEST_BUYER ? number - HIGHEST_BUYER : number, Math.min(turn, SEATS));
+/**
+ * Buys carts until one is larger than the free seats. The rush can leave several, if the shop rejects
+ * concurrent buyers.
+ * @param {Shop} shop @param {Start} start
+ */
+function buyLastCarts(shop, start) {
+  const answers = [];
+  for (let free = SEATS - start.taken; start.quantity > 1 && free > 0; free -= start.quantity) {
+    const own = buy(shop, lateBuyer(start, start.quantity), 'cart', start.hasKeys);
+    answers.push(...own);
+    if (likelySeats(start, own) === 0) break;
+  }
+  return answers;
 }
 
 /** @param {Shop} shop @param {Start} start */
@@ -295,7 +264,7 @@ function buyTheRest(shop, start) {
 function replay(shop, buyer, steps) {
   if (!buyer) return [];
   try {
-    const purchase = prepare(shop, newBuyer(buyer.number, buyer.seat, buyer.key));
+    const purchase = prepare(shop, newBuyer(buyer.number, buyer.seat, { key: buyer.key }));
     return steps.flatMap((step) => send([purchase], step));
   } catch {
     // An earlier step may work only once for each buyer, as a registration does.
@@ -305,10 +274,28 @@ function replay(shop, buyer, steps) {
 
 /** @param {Shop} shop @param {Start} start */
 function countAgain(shop, { countBefore: before, taken, secondTickets, hasFailed }) {
-  const after = hasFailed ? readCount(shop) : stableCount(shop, before + SEATS);
+  const after = hasFailed ? readCount(shop, TICKETS) : stableCount(shop, TICKETS, before + SEATS);
   note({ count: { before, after, beforeRush: taken, secondTickets } });
   counted.add(after - before);
   soldTwice.add(secondTickets);
+}
+
+/**
+ * The check of a reset also waits here, so that its late charges and refunds do not reach the first round.
+ * @param {Shop} shop @param {Start} start
+ */
+function countCharges(shop, { chargesBefore: before, taken, quantity }) {
+  // A correct shop has sold the first cart, and as many as fitted into the seats of the rush.
+  const carts = quantity > 1 ? 1 + Math.floor((SEATS - taken) / quantity) : 0;
+  const expected = SEATS - carts * (quantity - 1);
+  try {
+    const after = stableCount(shop, CHARGES, before + expected);
+    note({ charges: { before, after, expected } });
+    extraCharges.add(after - before - expected);
+  } catch (error) {
+    note({ charges: { error: `The charges could not be counted: ${messageOf(error)}` } });
+    unknown.add(1);
+  }
 }
 
 /** @param {() => unknown} steps */
@@ -316,6 +303,11 @@ function attempt(steps) {
   try {
     steps();
   } catch (error) {
-    doubt(`A step failed: ${oneLine(String(error).replace(/^Error: /, ''), 300)}`);
+    doubt(`A step failed: ${messageOf(error)}`);
   }
+}
+
+/** @param {unknown} error */
+function messageOf(error) {
+  return oneLine(String(error).replace(/^Error: /, ''), 300);
 }

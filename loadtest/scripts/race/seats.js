@@ -9,7 +9,7 @@ import { oneLine } from './text.js';
 
 /**
  * @typedef {{field: string, seat: string, mayBeQuantity?: boolean}[]} Seats the ways to read an answer's seat
- * @typedef {{buyer: {number: number}, seats: Seats}} Sale
+ * @typedef {{buyer: {number: number, quantity: number}, seats: Seats}} Sale
  * @typedef {{field: string, seat: string, buyers: number}} SharedSeat
  * @typedef {{path: string, value: unknown}} Field
  */
@@ -43,10 +43,17 @@ const ONE_SEAT = /\bseat(s item)?( (code|id|label|no|nr|number)(s? item)?)?$/;
 const IS_SWITCHED_OFF = SEAT_FIELDS.join() === 'none';
 const IS_NAMED = SEAT_FIELDS.length > 0 && !IS_SWITCHED_OFF;
 
-/** @param {unknown} json the body of an answer @returns {Seats} */
-export function seatsIn(json) {
+/**
+ * A cart's answer is read once for each of its seats.
+ * @param {unknown} json the body of an answer @param {number} quantity @returns {Seats}
+ */
+export function seatsIn(json, quantity) {
   if (IS_SWITCHED_OFF) return [];
-  const fields = fieldsOf(json, '');
+  return Array.from({ length: quantity }, (_, at) => seatsAmong(fieldsOf(json, '', { at, quantity }))).flat();
+}
+
+/** @param {Field[]} fields @returns {Seats} */
+function seatsAmong(fields) {
   if (IS_NAMED) {
     const values = SEAT_FIELDS.map((name) => valueOf(name, fields));
     return values.every(Boolean) ? [{ field: SEAT_FIELDS.join(), seat: values.join(', ') }] : [];
@@ -131,10 +138,12 @@ function mostSharedSeat(sales) {
   return most;
 }
 
-/** A field such as `seats` is a quantity if all buyers have the same value. @param {Sale[]} sales */
+/** A field such as `seats` is a quantity if its values are all equal, or what each buyer wanted. @param {Sale[]} sales */
 function comparableSeats(sales) {
   const all = sales.flatMap(({ buyer, seats }) => seats.map((seat) => ({ ...seat, buyer })));
-  const isQuantity = all.every(({ seat, mayBeQuantity }) => mayBeQuantity && seat === all[0].seat);
+  const isQuantity = all.every(
+    ({ seat, buyer, mayBeQuantity }) => mayBeQuantity && [all[0].seat, String(buyer.quantity)].includes(seat),
+  );
   return isQuantity ? [] : all;
 }
 
@@ -157,15 +166,17 @@ function wordsOf(path) {
 }
 
 /**
- * Lists the texts, numbers and objects with their paths, such as `.tickets[].seat`. A purchase is for one
- * seat, so a longer list is something else, such as a plan of the hall.
- * @param {unknown} value @param {string} path @returns {Field[]}
+ * Lists the texts, numbers and objects with their paths, such as `.tickets[].seat`. Of a list, it reads the
+ * item of one seat. A list that is longer than the purchase is something else, such as a plan of the hall.
+ * @param {unknown} value @param {string} path @param {{at: number, quantity: number}} seat @returns {Field[]}
  */
-function fieldsOf(value, path) {
+function fieldsOf(value, path, seat) {
   if (!value || value === true) return [];
-  if (Array.isArray(value)) return value.length === 1 ? fieldsOf(value[0], `${path}[]`) : [];
+  if (Array.isArray(value)) {
+    return value.length > seat.quantity ? [] : fieldsOf(value[seat.at] ?? value[0], `${path}[]`, seat);
+  }
   const members = typeof value === 'object' ? Object.entries(value) : [];
-  return [{ path, value }, ...members.flatMap(([name, member]) => fieldsOf(member, `${path}.${name}`))];
+  return [{ path, value }, ...members.flatMap(([name, member]) => fieldsOf(member, `${path}.${name}`, seat))];
 }
 
 /**

@@ -20,7 +20,7 @@ export const TWICE = wholeNumber(
 );
 export const COUNT_WAIT_S = wholeNumber('COUNT_WAIT', 2, 0);
 export const IS_QUEUED = __ENV.QUEUED === '1';
-export const { SOLD_TEXT, REFUSED_TEXT, COUNT_URL, VERDICT_FILE } = __ENV;
+export const { SOLD_TEXT, REFUSED_TEXT, COUNT_URL, CHARGES_URL, VERDICT_FILE } = __ENV;
 export const SEAT_FIELDS = (__ENV.SEAT_FIELD ?? '')
   .split(',')
   .map((name) => name.trim())
@@ -40,13 +40,14 @@ if (2 * TWICE > SEATS) throw new Error(`${setting('TWICE')} can be at most half 
 export function setting(name, value = '') {
   if (!__ENV.VERDICT_FILE) return value ? `-e ${name}=${value}` : name;
   const flag =
-    { HEADERS: '-H', METHOD: '-X', BODY: '-d' }[name] ?? `--${name.toLowerCase().replace('_', '-')}`;
+    { HEADERS: '-H', METHOD: '-X', BODY: '-d', COUNT_URL: '--count', CHARGES_URL: '--charges' }[name] ??
+    `--${name.toLowerCase().replace('_', '-')}`;
   return `${flag} ${value}`.trim();
 }
 
 /** Drops the fragment, and restores placeholders that a browser has encoded. @param {string} url */
 function fromAddressBar(url) {
-  return url.split('#')[0].replace(/%7[Bb](buyer|seat|key)%7[Dd]/g, '{$1}');
+  return url.split('#')[0].replace(/%7[Bb](buyer|seat|quantity|key)%7[Dd]/g, '{$1}');
 }
 
 /** @param {string} name @param {number} usual @param {number} least */

@@ -2,6 +2,7 @@
 // first purchase, which found a free seat, and the last one, which found none. The number of seats plays no
 // part in this.
 import { isLost, isSuccess, valueAt } from './answer.js';
+import { isCart, seatsOf } from './carts.js';
 import { isPartOfSeat } from './seats.js';
 import { REFUSED_TEXT } from './settings.js';
 
@@ -87,15 +88,34 @@ function compare(answer, sale, refusal) {
   if (isLost(answer)) return 'unknown';
   // The probe requested a seat that was already sold.
   if (answer.step === 'probe' && sale) return 'refusal';
-  // If the user's text describes one of the two examples, an answer without that text is the opposite.
-  if (sale?.isNamed) return 'refusal';
-  if (refusal?.isNamed) return 'sale';
+  if (isCart(answer)) {
+    // Both examples are for one seat, so the user's text may not fit a cart.
+    if (sale && !sale.isNamed && isPluralOf(answer, sale) && !(refusal && isPluralOf(answer, refusal))) {
+      return 'sale';
+    }
+  } else if (sale?.isNamed || refusal?.isNamed) {
+    // If the user's text describes one of the two examples, an answer without that text is the opposite.
+    return sale?.isNamed ? 'refusal' : 'sale';
+  }
   // A refusal may give another reason, if it has the fields that only refusals have, and no word that only
   // sales have.
   if (!sale || answer.form === sale.form || answer.form !== refusal?.form) return 'unknown';
   const isOfSale = (/** @type {string} */ word) =>
     word !== '#' && sale.wording.includes(word) && !refusal.wording.includes(word);
   return answer.wording.some(isOfSale) ? 'unknown' : 'refusal';
+}
+
+/**
+ * Whether two answers differ only in numbers and in the endings of words, as "2 tickets" and "1 ticket" do.
+ * @param {Shaped} cart @param {Shaped} example
+ */
+function isPluralOf(cart, example) {
+  const words = Object.values(cart.words).flat();
+  return (
+    cart.form === example.form &&
+    example.wording.every((stem) => stem === '#' || words.some((word) => word.startsWith(stem))) &&
+    cart.wording.every((word) => word === '#' || example.wording.some((stem) => word.startsWith(stem)))
+  );
 }
 
 /**
@@ -166,7 +186,8 @@ function withCodes(answers) {
 export function soldOutTest(readings) {
   // Some shops say it with a 500.
   const examples = readings.filter(
-    ({ step, kind, status }) => step === 'rest' && (kind === 'refusal' || status === 500),
+    ({ step, kind, status }) =>
+      (step === 'rest' || step === 'cart') && (kind === 'refusal' || status === 500),
   );
   return (answer) => {
     if (answer.reason) return answer.reason === 'sold out';
@@ -197,16 +218,15 @@ function hasSameCodes(one, other, all) {
 }
 
 /**
- * Whether a number falls by up to one with each sale, as the free seats do.
+ * Whether a number falls by up to one with each seat that is sold, as the free seats do.
  * @param {Answer[]} sales
  * @param {string} place
  */
 export function countsDown(sales, place) {
   const numbers = sales.map((sale) => Number(valueAt(sale, place) || NaN));
   const start = Math.max(...numbers.filter((_, at) => sales[at].buyer.number === sales[0].buyer.number));
-  return numbers.every(
-    (number) => Number.isSafeInteger(number) && number <= start && number >= start - sales.length,
-  );
+  const end = start - seatsOf(sales);
+  return numbers.every((number) => Number.isSafeInteger(number) && number <= start && number >= end);
 }
 
 /** Returns the first answer, if all have its shape. @param {Shaped[]} answers */

@@ -2,10 +2,12 @@
 
 /**
  * Numbers become strings, so that a long id keeps all digits.
- * @param {string} text
+ * @param {string} body
  * @returns {any} undefined if it is not JSON
  */
-export function parseJson(text) {
+export function parseJson(body) {
+  // This also drops a byte order mark.
+  const text = body.trim();
   try {
     JSON.parse(text);
     return JSON.parse(

@@ -1,25 +1,61 @@
 // Gives `k6 run` its exit status, which only thresholds can set. They cannot wait for the verdict, so each
 // step of the run adds what it can tell from its own answers and the earlier ones. `loadtest race` takes its
 // status from the verdict instead.
+import { md5 } from 'k6/crypto';
 import { Counter, Rate } from 'k6/metrics';
 import { isLost } from './answer.js';
+import { seatsOf } from './carts.js';
+import { HAS_MEETING_POINTS } from './redirects.js';
 import { BUYERS, SEATS, VERDICT_FILE } from './settings.js';
 import { ofKind, readTickets } from './tickets.js';
 
 /** @import { Answer } from './answer.js' */
 
-export const [sold, soldTwice, counted, unknown] = ['sold', 'sold_twice', 'counted', 'unknown'].map(
-  (name) => new Counter(name),
-);
+export const [sold, soldTwice, counted, extraCharges, unknown] = [
+  'sold',
+  'sold_twice',
+  'counted',
+  'extra_charges',
+  'unknown',
+].map((name) => new Counter(name));
 // Each retry adds `true`, and a proof that retries are safe adds `false`. So the rate is 1 if there are
 // retries and no proof.
 const unprovenRetries = new Rate('unproven_retries');
+// A pass needs a buyer of the rush who got "sold out", but only the last buyers show what that looks like. So
+// each buyer of the rush adds `false` under the hash of its answer, and the first "sold out" after it adds `true`.
+const noCompetition = new Rate('no_competition');
+const HASHES = 100;
 
 /** @param {boolean} hasCount @returns {Record<string, string[]>} */
 export function thresholds(hasCount) {
   if (VERDICT_FILE) return {};
-  const always = { sold_twice: ['count==0'], unknown: ['count==0'], iterations: [`count==${BUYERS}`] };
-  return { ...always, [hasCount ? 'counted' : 'sold']: [`count==${SEATS}`], unproven_retries: ['rate<1'] };
+  const competition = Array.from({ length: HASHES }, (_, hash) => [
+    `no_competition{answer:${hash}}`,
+    ['rate<1'],
+  ]);
+  return {
+    [hasCount ? 'counted' : 'sold']: [`count==${SEATS}`],
+    sold_twice: ['count==0'],
+    extra_charges: ['count==0'],
+    unknown: ['count==0'],
+    iterations: [`count==${BUYERS}`],
+    unproven_retries: ['rate<1'],
+    ...Object.fromEntries(competition),
+  };
+}
+
+/** @param {Answer} answer a buyer's first in the rush @param {import('./buyer.js').Prepared} purchase */
+export function measureRush(answer, { missesMeeting }) {
+  if (VERDICT_FILE || answer.move || (missesMeeting && HAS_MEETING_POINTS)) return;
+  noCompetition.add(false, { answer: hashOf(answer) });
+}
+
+/** @param {Answer[]} answers those before and after the rush */
+export function measureSoldOut(answers) {
+  if (VERDICT_FILE) return;
+  const refusals = ofKind(readTickets(answers).readings, 'refusal');
+  const soldOut = refusals.find(({ step }) => step === 'cart' || step === 'rest');
+  if (soldOut) noCompetition.add(true, { answer: hashOf(soldOut) });
 }
 
 /** @param {Answer[]} answers @param {Answer[]} examples earlier answers, which are only for comparison */
@@ -27,8 +63,17 @@ export function measure(answers, examples = []) {
   if (VERDICT_FILE) return;
   const { readings, trustsRetries } = readTickets([...examples, ...answers]);
   const own = readings.slice(examples.length);
-  sold.add(ofKind(own, 'sale', 'second ticket').length);
+  sold.add(seatsOf(ofKind(own, 'sale', 'second ticket')));
   soldTwice.add(ofKind(own, 'second ticket', 'unclear repeat').length);
   unknown.add(own.slice(-1).filter(isLost).length);
   if (trustsRetries || own.some(isLost)) unprovenRetries.add(!trustsRetries);
+}
+
+/** Rejections for one reason have the same hash. @param {Answer} answer */
+function hashOf({ status, isNamed, problem, form, words }) {
+  const fixedWords = Object.values(words)
+    .flat()
+    .filter((word) => !/\d/.test(word));
+  const text = isNamed ? String(status) : (problem ?? `${form} ${fixedWords}`);
+  return String(parseInt(md5(text, 'hex').slice(0, 8), 16) % HASHES);
 }

@@ -1,6 +1,7 @@
 // Decides whether several answers to one purchase show one ticket or two. Only ids can prove that two sales
 // are one ticket. An id is recognised by how its values behave, not by its name.
 import { isLost, valueAt } from './answer.js';
+import { isCart } from './carts.js';
 import { countsDown, lastOf, readShapes } from './shapes.js';
 
 /** @import { Reading } from './shapes.js' */
@@ -16,8 +17,10 @@ export function readTickets(answers) {
 
   const places = firstSales.size > 1 ? Object.keys(sales[0].words) : [];
   const stocks = places.filter((place) => countsDown(sales, place));
+  // A cart's answer may have its ids in other places.
+  const singles = sales.filter((sale) => !isCart(sale));
   const ids = places.filter(
-    (place) => !stocks.includes(place) && isUnique(sales, place) && !isEcho(sales, place),
+    (place) => !stocks.includes(place) && isUnique(singles, place) && !isEcho(singles, place),
   );
   // A value that also changes when nothing is sold, such as the id of a request, proves no second ticket.
   const proofs = [...stocks, ...ids.filter((place) => !varies(refusals, place) && !varies(replays, place))];
@@ -25,7 +28,8 @@ export function readTickets(answers) {
   /** Whether a later answer has an id of the buyer's first sale. @param {Reading} answer */
   function repeatsId(answer) {
     const first = firstSales.get(answer.buyer.number);
-    return first && first !== answer && ids.some((place) => valueAt(answer, place) === valueAt(first, place));
+    if (!first || first === answer) return false;
+    return ids.some((place) => valueAt(first, place) && valueAt(answer, place) === valueAt(first, place));
   }
   // A retry shows what became of a lost answer only if the shop repeats a ticket even when it is sold out.
   const trustsRetries = replays.some((answer) => answer.kind !== 'refusal' && repeatsId(answer));
@@ -51,7 +55,7 @@ export function readTickets(answers) {
   const readings = all.map((answer) => ({
     ...answer,
     kind: kindOf(answer),
-    repeatsId: Boolean(repeatsId(answer)),
+    repeatsId: repeatsId(answer),
   }));
   return { readings, trustsRetries, isSoldOut: lastOf(all)?.kind === 'refusal' };
 }

@@ -1,28 +1,20 @@
-// Decides the verdict. A pass needs buyers who competed for the last seat, and a count that agrees with the
-// answers. Without a count, the answers give a lowest and a highest number: "Oversold" must be true of the
-// lowest, and "No oversell" of the highest.
+// Decides the verdict. A pass needs buyers who competed for the last seat, totals that rule out an oversell
+// and, if the charges are counted, one for each purchase.
 import { isLost, isSuccess } from './answer.js';
+import { isCart, seatsForRush, seatsOf, seatsOfBuyers } from './carts.js';
+import { judgeCharges } from './charges.js';
 import { notesIn } from './notes.js';
 import { refusedBeforeSale, throttledIn } from './observations.js';
 import { aboutMove } from './redirects.js';
-import { doubtAboutSeats, provenSharedSeat } from './seats.js';
-import {
-  BUYERS,
-  IS_QUEUED,
-  REFUSED_TEXT,
-  ROUND,
-  SEATS,
-  SOLD_TEXT,
-  TEMPLATE,
-  TWICE,
-  setting,
-} from './settings.js';
+import { doubtAboutSeats } from './seats.js';
+import { BUYERS, IS_QUEUED, ROUND, SEATS, TWICE, setting } from './settings.js';
 import { lastOf, soldOutTest } from './shapes.js';
-import { amount, oneLine } from './text.js';
+import { oneLine } from './text.js';
 import { buyersOf, ofKind, readTickets } from './tickets.js';
+import { CHECK_STOCK, TELL_APART, aboutUnknown, byAnswers, byCount } from './totals.js';
 
 /**
- * @import { Count, Group } from './notes.js'
+ * @import { Group } from './notes.js'
  * @import { Reading } from './shapes.js'
  * @typedef {{
  *   scenario: string | null,
@@ -33,25 +25,9 @@ import { buyersOf, ofKind, readTickets } from './tickets.js';
  * }} Meeting
  * @typedef {{values: Record<string, number>, thresholds?: Record<string, {ok: boolean}>}} Metric
  * @typedef {{root_group: Group, metrics: Record<string, Metric>, meeting_points?: Meeting[]}} Summary
- * @typedef {{hasCount: boolean, hasNamedSeats: boolean}} Shop
- * @typedef {{
- *   least: number,
- *   most: number,
- *   secondTickets: number,
- *   sharedSeat?: {seat: string | number, buyers: number},
- *   conflict?: string,
- *   doubt?: string,
- * }} Tickets
+ * @typedef {{hasCount: boolean, hasCharges: boolean, hasNamedSeats: boolean, hasCarts: boolean}} Shop
  * @typedef {ReturnType<typeof judge>} Verdict
  */
-
-const CHECK_STOCK = __ENV.ROUND
-  ? 'Check that the reset restores the seats and clears all caches. Also check'
-  : 'Reset the stock, and check';
-const CHECK_SEATS =
-  `${CHECK_STOCK} ${setting('SEATS')}.` +
-  (TEMPLATE.includes('{buyer}') ? '' : ' If each user may buy only once, use {buyer} in the request.');
-const TELL_APART = `Identify sales with ${setting('SOLD_TEXT', 'TEXT')}, or rejections with ${setting('REFUSED_TEXT', 'TEXT')}.`;
 
 /** @param {Summary} data @param {Shop} shop */
 export function judge(data, shop) {
@@ -75,8 +51,9 @@ export function judge(data, shop) {
   const served = [...early, ...taken.filter(({ step }) => step === 'crowd')];
   const freeSeats = shop.hasNamedSeats
     ? 1
-    : SEATS - (count?.beforeRush ?? buyersOf(served) + tickets.secondTickets);
-  const { competitors, stopped } = competitorsIn(readings, freeSeats);
+    : SEATS - (count?.beforeRush ?? seatsOfBuyers(served) + tickets.secondTickets);
+  const quantity = readings.find(({ step }) => step === 'rush')?.buyer.quantity ?? 1;
+  const { competitors, stopped } = competitorsIn(readings, freeSeats, served.some(isCart));
   // k6 has no meeting points.
   const meetings = data.meeting_points
     ?.filter((point) => point.scenario)
@@ -98,6 +75,9 @@ export function judge(data, shop) {
     tickets.conflict = '';
   }
   const isExact = !doubt && tickets.least === tickets.most;
+  const charges = notes.find((note) => note.charges)?.charges;
+  // After a timeout or a failed step, a purchase can still be on its way to a ticket or a refund.
+  const money = charges && ROUND > 0 && !doubt ? judgeCharges(charges, tickets.purchases) : undefined;
   // The check of a reset has no burst. In the other rounds, a redirect also explains the doubts below.
   const move = readings.find((answer) => answer.move)?.move;
   if (move && ROUND > 0) doubt ??= aboutMove('the purchases', move);
@@ -106,8 +86,12 @@ export function judge(data, shop) {
     if (TWICE > 0 && !wasRepeated) {
       doubt ??= 'The shop rejected the first buyers, so no purchase could be repeated.';
     }
-    if (freeSeats < 1 || (freeSeats > 1 && competitors && ROUND !== 2)) {
-      doubt ??= `The final burst found ${freeSeats} free seats instead of one. ${count || tickets.secondTickets ? '' : TELL_APART}`;
+    const planned = Math.max(1, seatsForRush(freeSeats, quantity));
+    if (freeSeats < 1 || (competitors && freeSeats !== planned)) {
+      doubt ??= `The final burst found ${freeSeats} free seats instead of ${planned}. ${count || tickets.secondTickets ? '' : TELL_APART}`;
+    }
+    if (quantity > 1 && ofKind(readings, 'sale').filter(({ step }) => step === 'rest').length >= quantity) {
+      doubt ??= 'The shop rejected carts although their seats were free, so none met the last seat.';
     }
     if (!competitors && stopped) doubt ??= whyNoCompetition(stopped);
     if (!competitors || !haveMet) {
@@ -127,12 +111,17 @@ export function judge(data, shop) {
   const countsOnce = !doubt || (isOversold && wasRepeated && areRepeatsClear);
   const seatDoubt = hasSucceeded && doubtAboutSeatsIn(readings);
   if (seatDoubt) doubt = doubt ? `${doubt}\n${seatDoubt}` : seatDoubt;
+  const hasFailed = isOversold || tickets.secondTickets > 0 || money?.isOvercharged;
+  const unlessFailed = doubt || money?.doubt ? 'unknown' : 'pass';
   return {
     ...tickets,
+    result: hasFailed ? 'fail' : unlessFailed,
     readings,
     count,
+    money,
     meetings,
     freeSeats,
+    quantity,
     hasSucceeded,
     isOversold,
     isExact,
@@ -151,122 +140,37 @@ function doubtAboutSeatsIn(readings) {
   const sales = ofKind(readings, 'sale', 'second ticket');
   const possible = [...sales, ...ofKind(readings, 'order', 'unknown').filter(isSuccess)];
   // If these are more than the seats, some will get no ticket, and their answer may only repeat a wish.
-  const holders = buyersOf(possible) > SEATS ? sales : possible;
+  const holders = seatsOfBuyers(possible) > SEATS ? sales : possible;
   return doubtAboutSeats(sales, holders);
 }
 
 /**
- * Counts the buyers who came together, were more than the free seats, and got a ticket or "sold out".
+ * Counts the buyers who came together, wanted more than the free seats, and got a ticket or "sold out".
  * @param {Reading[]} readings @param {number} free
+ * @param {boolean} sellsCarts if not, a cart may have been rejected for its size
  */
-function competitorsIn(readings, free) {
+function competitorsIn(readings, free, sellsCarts) {
   const isSoldOut = soldOutTest(readings);
   /** @param {Reading} answer */
   function hasCompeted(answer) {
     const isTaken = !answer.reason && (answer.kind === 'sale' || answer.kind === 'order');
-    return isTaken || isSoldOut(answer);
+    return isTaken || (isSoldOut(answer) && (sellsCarts || !isCart(answer)));
   }
   const rush = readings.filter(({ step }) => step === 'rush');
   const competitors = [];
   for (const turn of [0, 1]) {
     const group = rush.filter((answer) => (answer.retry ?? 0) === turn && hasCompeted(answer));
-    if (free > 0 && group.length > free) competitors.push(...group);
-    free -= ofKind(group, 'sale', 'order').length;
+    if (seatsOf(group) > free && free >= group[0]?.buyer.quantity) competitors.push(...group);
+    free -= seatsOf(ofKind(group, 'sale', 'order'));
   }
   return { competitors: buyersOf(competitors), stopped: rush.find((answer) => !hasCompeted(answer)) };
-}
-
-/**
- * @param {Count} count
- * @param {Reading[]} readings
- * @param {Reading[]} early
- * @param {Shop} shop
- * @returns {Tickets}
- */
-function byCount({ before, after, secondTickets, isLate }, readings, early, shop) {
-  const tickets = after - before;
-  const sales = ofKind(readings, 'sale');
-  const sure = sales.length + secondTickets;
-  const later = readings.filter((answer) => answer.kind !== 'refusal' && !early.includes(answer));
-  const possible = buyersOf(early) + secondTickets + later.length;
-  // The count must show that all unclear answers have a ticket, or none. An error that the last buyer also
-  // gets is ignored.
-  const last = lastOf(readings)?.buyer.number;
-  const errors = readings
-    .filter((answer) => isLost(answer) && answer.buyer.number === last)
-    .map(({ shape }) => shape);
-  const unclear = ofKind(readings, 'unknown').filter(({ shape }) => !errors.includes(shape));
-  const agrees =
-    tickets === sure || (tickets <= possible && tickets >= buyersOf([...sales, ...unclear]) + secondTickets);
-  const conflict = agrees
-    ? ''
-    : `The ticket count and the responses disagree: ${amount(tickets, 'ticket')}, but ${amount(sales.length, 'sale')}` +
-      (unclear.length ? ` and ${buyersOf(unclear)} unclear.` : '.');
-  if (tickets > possible) {
-    return {
-      least: sales.length,
-      most: tickets,
-      secondTickets: 0,
-      conflict,
-      doubt: 'Unless the count includes a waiting list, that is an oversell.',
-    };
-  }
-  let doubt;
-  if (tickets < 0) doubt = 'The count went down. It must be the number of tickets, not of free seats.';
-  else if (tickets < SEATS) {
-    doubt =
-      `The count rose by only ${tickets}. ${sure > tickets ? 'Check that it counts these tickets.' : CHECK_SEATS}` +
-      (isLate || ofKind(readings, 'order').length
-        ? ` For a slow queue, add ${setting('COUNT_WAIT', '10')}.`
-        : '');
-  } else if (!agrees) {
-    if (isLate) {
-      doubt = `Tickets appeared after the responses. If your shop queues its orders, add ${setting('QUEUED')}.`;
-    } else if (unclear.length) doubt = aboutUnknown(unclear);
-    else doubt = 'See docs/your-service.md#count-the-tickets.';
-  }
-  const sharedSeat = agrees ? (provenSharedSeat(sales) ?? sharedSeatOf(sales, shop)) : undefined;
-  return { least: tickets, most: Math.max(tickets, sure), secondTickets, sharedSeat, conflict, doubt };
-}
-
-/** @param {Reading[]} readings @param {boolean} isSoldOut @param {Shop} shop @returns {Tickets} */
-function byAnswers(readings, isSoldOut, shop) {
-  const sure = ofKind(readings, 'sale', 'second ticket');
-  const possible = [...sure, ...ofKind(readings, 'order', 'unclear repeat', 'unknown')];
-  const mayOversell = possible.length > SEATS || Boolean(sharedSeatOf(possible, shop));
-  const doubt = doubtOf(readings, possible.length, mayOversell, isSoldOut);
-  return {
-    least: sure.length + (doubt ? 0 : ofKind(readings, 'unclear repeat').length),
-    most: possible.length,
-    // If the shop is sold out with fewer buyers than seats, the repeats have taken the others.
-    secondTickets: doubt ? ofKind(readings, 'second ticket').length : possible.length - buyersOf(possible),
-    sharedSeat: provenSharedSeat(sure) ?? sharedSeatOf(sure, shop),
-    doubt,
-  };
-}
-
-/**
- * Says why the answers do not rule out an oversell, and what to try.
- * @param {Reading[]} readings @param {number} most @param {boolean} mayOversell @param {boolean} isSoldOut
- */
-function doubtOf(readings, most, mayOversell, isSoldOut) {
-  const unknown = ofKind(readings, 'unknown');
-  if (unknown.some(isLost)) return aboutUnknown(unknown);
-  if (mayOversell && ofKind(readings, 'order').length) return 'The shop may decide later who gets a ticket.';
-  if (!isSoldOut) return `The shop never seemed to sell out. ${TELL_APART}`;
-  // The last sale may have the text of a refusal, too.
-  const advice = REFUSED_TEXT && !SOLD_TEXT ? TELL_APART : CHECK_SEATS;
-  if (most < SEATS) {
-    return `The responses show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${advice}`;
-  }
-  if (!mayOversell) return undefined;
-  if (unknown.length) return aboutUnknown(unknown);
-  return `No id shows whether a repeated purchase took a seat. Reset the stock, and add ${setting('TWICE', '0')}.`;
 }
 
 /** @param {Reading[]} readings */
 function whyNoSuccess(readings) {
   const first = readings.find(isLost) ?? readings[0];
+  const limit = first?.text.match(/^no response \(the body has more than (\d+ MiB)/)?.[1];
+  if (limit) return `A response exceeded the limit of ${limit}. Check the URL.`;
   if (readings.every(({ status }) => !status)) {
     return 'The shop did not respond. Check the URL, and that every instance is running.';
   }
@@ -293,24 +197,4 @@ function whyNoCompetition(stopped) {
     (stopped.reason ? `That looks like a ${stopped.reason}. ` : '') +
     `If this response means "sold out", identify it with ${setting('REFUSED_TEXT', 'TEXT')}.`
   );
-}
-
-/** @param {Reading[]} readings */
-function aboutUnknown(readings) {
-  const lost = buyersOf(readings.filter(isLost));
-  return lost
-    ? `${amount(lost, 'purchase')} had an unknown outcome, and may have created a ticket.`
-    : `Some responses could not be classified. ${TELL_APART}`;
-}
-
-/**
- * Returns a seat that the buyers of several answers have chosen.
- * @param {Reading[]} sales
- * @param {Shop} shop
- */
-function sharedSeatOf(sales, { hasNamedSeats }) {
-  const seats = sales.map(({ buyer }) => buyer.seat).sort((a, b) => a - b);
-  const shared = seats.find((seat, at) => seat === seats[at + 1]);
-  if (!hasNamedSeats || !shared) return undefined;
-  return { seat: shared, buyers: seats.filter((seat) => seat === shared).length };
 }

@@ -11,11 +11,13 @@ pub(crate) const CURL: &str = "curl";
 pub(super) const HELP: &str = r#"This buys every seat. Use a test copy of your shop, and reset it before each run.
 
 Placeholders in the URL, body, headers and cookies:
-  {buyer}  Buyer number, from 1 to at most --twice + --buyers + --seats + 1
-  {seat}   Seat number, from 1 to --seats. Buyers compete for seat 1, and by
-           default for others if there are 5 or more and a taken seat gets a 4xx
-  {key}    The purchase's UUID, also sent as its Idempotency-Key. It replaces
-           a fixed value in that header
+  {buyer}     Buyer number, from 1 to at most --twice + --buyers + --seats + 1
+  {seat}      Seat number, from 1 to --seats. Buyers compete for seat 1, and by
+              default for others if there are 5 or more and a taken seat gets
+              a 4xx
+  {quantity}  Seats in the cart, 1 or 2. Needs 9 seats or more, and no {seat}
+  {key}       The purchase's UUID, also sent as its Idempotency-Key. It replaces
+              a fixed value in that header
 
 A body that starts with { or [ is sent as JSON, and any other as a form.
 Redirects are followed. curl's -s, -S, -i, -v and -w are accepted and ignored.
@@ -28,6 +30,8 @@ Examples:
     -d 'user={buyer}' -d 'seat=A{seat}'
   loadtest race localhost:3000/buy --seats 10 \
     --count-command 'psql shop -c "select count(*) from tickets"'
+  loadtest race localhost:3000/buy --seats 10 -d 'user={buyer}&n={quantity}' \
+    --count 'localhost:3000/stats#seats_sold' --charges localhost:4000/payments
   loadtest race localhost:3000/buy --seats 10 \
     --rounds 10 --reset localhost:3000/reset
   loadtest race --init
@@ -37,7 +41,7 @@ All buyers then share your login, and the shop cannot replace a pasted cookie.
 
 Exit status (docs/reference/reports.md explains the verdicts):
   0  buyers competed for the last seat, and no race was found
-  1  oversold, or a repeated purchase got a second ticket
+  1  oversold, overcharged, or a repeated purchase got a second ticket
   2  unknown; the output says why
   3  usage error, environment problem, or interrupted run"#;
 
@@ -152,7 +156,18 @@ pub struct RaceArgs {
     #[arg(conflicts_with = "count")]
     pub count_command: Option<String>,
 
-    /// How long the ticket count must be stable to be final (max 20) [default: 2]
+    /// Read the number of payments that were taken and not returned from this URL, as with --count. Each
+    /// purchase with tickets must have exactly one
+    #[arg(long, env = "LOADTEST_RACE_CHARGES", hide_env_values = true, value_name = "URL")]
+    pub charges: Option<String>,
+
+    /// Read that number from a shell command instead, as with --count-command
+    #[arg(long, env = "LOADTEST_RACE_CHARGES_COMMAND", hide_env_values = true, value_name = "COMMAND")]
+    #[arg(conflicts_with = "charges")]
+    pub charges_command: Option<String>,
+
+    /// How long a count must be stable to be final; 5 times as long while tickets are missing or the charges
+    /// are off (max 20) [default: 2]
     #[arg(long, env = "LOADTEST_RACE_COUNT_WAIT", value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=20))]
     pub count_wait: Option<u32>,

@@ -1,4 +1,4 @@
-//! Runs `--count-command`, which prints the shop's ticket count, on behalf of the race script.
+//! Runs `--count-command` and `--charges-command`, which print a count, on behalf of the race script.
 //!
 //! A k6 script cannot start a program, so this module serves the command's output on loopback, under a random
 //! path. It ignores the request's content, so the shop cannot inject text into the command. The command and
@@ -27,15 +27,15 @@ pub(super) struct Server {
 
 impl Server {
     /// Starts a server that runs `command` for each GET request, and returns 502 if it fails.
-    pub(super) async fn start(command: String) -> anyhow::Result<Self> {
+    pub(super) async fn start(flag: &'static str, command: String) -> anyhow::Result<Self> {
         let listener =
-            TcpListener::bind("127.0.0.1:0").await.context("--count-command: cannot open a port")?;
+            TcpListener::bind("127.0.0.1:0").await.with_context(|| format!("{flag}: cannot open a port"))?;
         let path = format!("/{:x}", rand::random::<u128>());
         let url = format!("http://{}{path}", listener.local_addr()?);
 
         let handler = async move || {
             let output = run_shell(&command, Stdio::piped(), TIMEOUT).await;
-            output.map_err(|error| (StatusCode::BAD_GATEWAY, format!("--count-command: {error:#}")))
+            output.map_err(|error| (StatusCode::BAD_GATEWAY, format!("{flag}: {error:#}")))
         };
         let routes = axum::Router::new().route(&path, axum::routing::get(handler));
         let mut task = JoinSet::new();

@@ -18,7 +18,10 @@ const SCRIPT: &str = include_str!("../../../scripts/own-shop.js");
 const MODULES: &[(&str, &str)] = &[
     ("answer.js", include_str!("../../../scripts/race/answer.js")),
     ("buyer.js", include_str!("../../../scripts/race/buyer.js")),
+    ("carts.js", include_str!("../../../scripts/race/carts.js")),
+    ("charges.js", include_str!("../../../scripts/race/charges.js")),
     ("count.js", include_str!("../../../scripts/race/count.js")),
+    ("crowd.js", include_str!("../../../scripts/race/crowd.js")),
     ("notes.js", include_str!("../../../scripts/race/notes.js")),
     ("observations.js", include_str!("../../../scripts/race/observations.js")),
     ("problem.js", include_str!("../../../scripts/race/problem.js")),
@@ -31,7 +34,9 @@ const MODULES: &[(&str, &str)] = &[
     ("text.js", include_str!("../../../scripts/race/text.js")),
     ("thresholds.js", include_str!("../../../scripts/race/thresholds.js")),
     ("tickets.js", include_str!("../../../scripts/race/tickets.js")),
+    ("totals.js", include_str!("../../../scripts/race/totals.js")),
     ("verdict.js", include_str!("../../../scripts/race/verdict.js")),
+    ("wording.js", include_str!("../../../scripts/race/wording.js")),
 ];
 
 /// Writes the script and its modules, and overwrites nothing. Several scripts can share the modules.
@@ -57,8 +62,8 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
 }
 
 /// Validates `--script` before it buys anything. Rejects a script that did not come from `--init`, or whose
-/// modules would ignore a given flag. Warns if its modules differ from this release's.
-pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
+/// modules would ignore one of its steps or `variables`. Warns if its modules differ from this release's.
+pub(super) fn check(script: &Path, args: &RaceArgs, variables: &[(&str, String)]) -> anyhow::Result<()> {
     let name = script.display();
     let text = file::read_text(script, SCRIPT_BYTES_MAX).context("--script")?;
     // `loadtest run` reads it again, which a pipe does not allow.
@@ -69,12 +74,20 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
          `loadtest run`"
     );
 
-    // The modules support a flag if `settings.js` mentions its variable.
+    // The modules support an option if `settings.js` mentions its variable or placeholder.
     let folder = script.with_file_name("race");
     let settings = file::read_text(folder.join("settings.js"), SCRIPT_BYTES_MAX).unwrap_or_default();
+    let is_set = |variable| variables.iter().any(|(name, _)| *name == variable);
+    let is_in_request = |word| variables.iter().any(|(_, value)| value.to_lowercase().contains(word));
+    let has_step =
+        |step| text.lines().any(|line| line.contains(step) && !line.trim_start().starts_with("//"));
     for (flag, is_given, variable) in [
         ("--rounds and --reset", super::has_rounds(args), super::ROUND_VAR),
-        ("--seat-field", args.seat_field.is_some(), "SEAT_FIELD"),
+        ("--seat-field", is_set("SEAT_FIELD"), "SEAT_FIELD"),
+        ("--charges", is_set("CHARGES_URL"), "CHARGES_URL"),
+        ("countCharges()", has_step("countCharges"), "CHARGES_URL"),
+        ("{quantity}", is_in_request("{quantity}") || is_in_request("%7bquantity%7d"), "quantity"),
+        ("hasCarts", has_step("hasCarts"), "quantity"),
     ] {
         ensure!(
             !is_given || settings.contains(variable),

@@ -56,23 +56,28 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
         return Ok(0);
     }
 
+    let mut variables = variables::from_args(args)?;
+    // They serve until the run ends.
+    let mut count_servers = Vec::new();
+    for (flag, shell_command, url_var, is_command_var) in [
+        ("--count-command", &args.count_command, "COUNT_URL", "COUNT_IS_COMMAND"),
+        ("--charges-command", &args.charges_command, "CHARGES_URL", "CHARGES_IS_COMMAND"),
+    ] {
+        let Some(shell_command) = shell_command else { continue };
+        let server = count::Server::start(flag, shell_command.clone()).await?;
+        variables.extend([(url_var, server.url.clone()), (is_command_var, "1".to_owned())]);
+        count_servers.push(server);
+    }
+
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let built_in_script = folder.path().join("own-shop.js");
     match &args.script {
-        Some(path) => files::check(path, args)?,
+        Some(path) => files::check(path, args, &variables)?,
         None => files::write(&built_in_script)?,
     }
     let script = args.script.as_ref().unwrap_or(&built_in_script);
 
-    let mut command = build_command(args, script)?;
-    let count_server = match &args.count_command {
-        Some(count_command) => Some(count::Server::start(count_command.clone()).await?),
-        None => None,
-    };
-    if let Some(count_server) = &count_server {
-        command.env("COUNT_URL", &count_server.url).env("COUNT_IS_COMMAND", "1");
-    }
-
+    let mut command = build_command(args, script, variables)?;
     let Outcome { verdict, report, .. } = if has_rounds(args) {
         rounds::run(args, &mut command).await?
     } else {
@@ -156,11 +161,11 @@ fn init(path: &Path) -> anyhow::Result<()> {
 }
 
 /// Builds the `loadtest run` command. Of our environment, it inherits only the CA certificate settings.
-fn build_command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
+fn build_command(args: &RaceArgs, script: &Path, variables: Vec<(&str, String)>) -> anyhow::Result<Command> {
     let certificates = env::vars_os().filter(|(name, _)| name == "SSL_CERT_FILE" || name == "SSL_CERT_DIR");
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(env::current_exe()?);
-    command.env_clear().envs(certificates).envs(variables::from_args(args)?);
+    command.env_clear().envs(certificates).envs(variables);
     // Raise the time limits: logging in all buyers can be slow because of password hashing, and so can
     // comparing 10,000 responses.
     command.args(["run", "--quiet", "--together-limit=2m", "--busy-limit=2m"]);

@@ -19,9 +19,10 @@ const DROPPED_HEADERS: [&str; 3] = ["connection", "content-length", "te"];
 pub(super) fn from_args(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
     let urls = urls(args)?;
     // Discard the parse error, because it would print the query string, which may contain a token.
-    let count = args.count.as_deref().map(|text| {
-        normalize_url(text).ok().context("--count needs a URL, such as http://127.0.0.1:3000/sold")
-    });
+    let count_url = |flag: &str, text: &Option<String>| {
+        let advice = format!("--{flag} needs a URL, such as http://127.0.0.1:3000/{flag}");
+        text.as_deref().map(|text| normalize_url(text).ok().context(advice)).transpose()
+    };
     let body = body(args)?;
     let headers = headers(args, body.as_deref())?;
 
@@ -37,7 +38,8 @@ pub(super) fn from_args(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> 
         ("SOLD_TEXT", args.sold_text.clone()),
         ("REFUSED_TEXT", args.refused_text.clone()),
         ("SEAT_FIELD", args.seat_field.clone()),
-        ("COUNT_URL", count.transpose()?),
+        ("COUNT_URL", count_url("count", &args.count)?),
+        ("CHARGES_URL", count_url("charges", &args.charges)?),
         ("COUNT_WAIT", to_text(args.count_wait)),
         ("QUEUED", args.queued.then(|| "1".to_owned())),
     ];

@@ -2,7 +2,7 @@
 //! These tests cover its variables, and [`crate::race`] covers its verdicts.
 
 use super::parity::assert_same;
-use crate::race::shop::{CORRECT, Ids, Keys, Refusal, Request, Shop, ShopSpec, Stock};
+use crate::race::shop::{CORRECT, Ids, Keys, Refusal, Request, Shop, ShopSpec, Stock, Trouble};
 use crate::{closed_port, command, exit, for_each_concurrent, loadtest, run, spawn_server};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js");
@@ -20,6 +20,13 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
             "",
             exit::K6_THRESHOLDS,
             "Seat 1 was sold 6 times.",
+        ),
+        // The totals are right, but only one buyer of the final burst reaches the stock.
+        (
+            ShopSpec { trouble: Trouble::StopsBots(409), ..CORRECT },
+            "",
+            exit::K6_THRESHOLDS,
+            "0 of them competed",
         ),
     ];
     let k6 = testkit::Tool::K6.find();
@@ -39,6 +46,7 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
                 run(program.arg(folder.path().join("own-shop.js")).args(flags.split(' '))).await;
             assert_eq!(status, Some(expected_status), "{output}");
             assert!(output.contains(message), "{output}");
+            assert!(!output.contains("disagree with this verdict"), "{output}");
         }
     })
     .await;
@@ -49,7 +57,9 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
 async fn a_shop_that_is_down_fails_also_under_k6() {
     let (_socket, url) = closed_port();
     let flags = format!("-e URL={url}/buy -e SEATS=2 -e BUYERS=3");
-    assert_same(SCRIPT.as_ref(), &flags, exit::K6_THRESHOLDS, |_| true).await;
+    // That metric has a hundred equal thresholds.
+    assert_same(SCRIPT.as_ref(), &flags, exit::K6_THRESHOLDS, |fact| !fact.starts_with("no_competition{"))
+        .await;
 }
 
 #[thorough::only]

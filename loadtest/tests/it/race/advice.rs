@@ -106,7 +106,7 @@ async fn a_final_burst_with_several_free_seats_does_not_pass() {
     };
     let (status, output) = race(responder, &[]).await;
     assert_eq!(status, exit::UNKNOWN, "{output}");
-    assert!(output.contains("2 free seats instead of one"), "{output}");
+    assert!(output.contains("2 free seats instead of 1"), "{output}");
 }
 
 #[thorough::only]

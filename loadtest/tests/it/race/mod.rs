@@ -1,9 +1,12 @@
 //! `loadtest race` tests a user's own shop for overselling and duplicate tickets. These tests check its
-//! verdicts and flags against mock shops, mostly those in [`shop`] and [`worker_shop`].
+//! verdicts and flags against mock shops, mostly those in [`shop`], [`cart_shop`] and [`worker_shop`].
 
 mod advice;
+mod cart_shop;
+mod carts_and_charges;
 mod classification;
 mod count;
+mod decoding;
 mod flags;
 mod last_seat;
 mod named_seats;
