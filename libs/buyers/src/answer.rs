@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
+use service_kit::file::KIB;
+use service_kit::response_body::{self, BodyError, TooLarge};
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
 use ticketing_types::inventory::Ticket;
 use ticketing_types::{ChargeStrategy, Line, ProblemKind, PurchaseId, header};
@@ -25,7 +27,8 @@ const RACING_PAUSE_MAX: Duration = Duration::from_secs(1);
 pub struct PurchaseResponse {
     /// The HTTP status, or `None` if there was no response.
     pub status: Option<u16>,
-    /// The problem slug, or for a transport error `timeout`, `connection-refused` or `connection-lost`.
+    /// The problem slug, or for a transport error `timeout`, `connection-refused`, `connection-lost` or
+    /// `response-too-large`.
     pub slug: Option<String>,
     /// The `detail` field of a problem response.
     pub detail: Option<String>,
@@ -66,6 +69,12 @@ struct Body {
 }
 
 impl PurchaseResponse {
+    /// The limit for a body, in bytes. It is low because thousands of buyers read at once. A purchase needs
+    /// a few KiB.
+    pub const LEN_MAX: usize = 256 * KIB;
+    /// The slug of a longer response.
+    pub const TOO_LARGE: &'static str = "response-too-large";
+
     /// Reads and parses a response, or classifies the transport error.
     pub async fn read(result: Result<reqwest::Response, reqwest::Error>) -> Self {
         let response = match result {
@@ -78,9 +87,11 @@ impl PurchaseResponse {
         let replayed = header_text(header::IDEMPOTENT_REPLAYED) == Some("true");
         let retry_after_s = header_text("retry-after").and_then(|value| value.trim().parse().ok());
 
-        match response.bytes().await {
+        match response_body::read(response, Self::LEN_MAX).await {
             Ok(body) => Self::parse(status, replayed, retry_after_s, &body),
-            Err(error) => Self::from_transport_error(&error),
+            Err(BodyError::Transport(error)) => Self::from_transport_error(&error),
+            // Without a status, it counts as an unknown outcome.
+            Err(BodyError::TooLarge(_)) => Self { slug: Some(Self::TOO_LARGE.to_owned()), ..Self::default() },
         }
     }
 
@@ -111,6 +122,11 @@ impl PurchaseResponse {
         Self { slug: Some(slug.to_owned()), ..Self::default() }
     }
 
+    /// Returns the error of a response that was longer than [`Self::LEN_MAX`].
+    pub(crate) fn too_large(&self) -> Option<TooLarge> {
+        (self.slug.as_deref() == Some(Self::TOO_LARGE)).then_some(TooLarge(Self::LEN_MAX))
+    }
+
     /// Returns the label for reports.
     pub fn label(&self) -> String {
         let replayed = if self.replayed { " replayed" } else { "" };
@@ -138,7 +154,8 @@ impl PurchaseResponse {
     pub fn retry_pause_within(&self, budget_left: Duration) -> Option<Duration> {
         // The only 409 that is not final is `purchase-in-progress`.
         let is_retryable = !self.is_final() && matches!(self.status, None | Some(202 | 409 | 429 | 500..));
-        if !is_retryable || budget_left.is_zero() {
+        // A response that was too large would only be replayed.
+        if !is_retryable || self.too_large().is_some() || budget_left.is_zero() {
             return None;
         }
         let pause = Duration::from_secs(self.retry_after_s.unwrap_or(0)).max(RETRY_PAUSE_MIN);
@@ -175,7 +192,7 @@ impl PurchaseResponse {
         }
     }
 
-    /// Whether the request got no response, because of a timeout or a connection error.
+    /// Whether the request got no response, because of a timeout, a connection error or the size limit.
     pub fn is_silent(&self) -> bool {
         self.status.is_none()
     }
@@ -287,6 +304,15 @@ mod tests {
         assert!(problem(409, "sold-out", None).is_final());
         assert!(!problem(503, "lock-wait-timeout", Some(1)).is_final());
         assert!(!PurchaseResponse::default().is_final());
+    }
+
+    #[tokio::test]
+    async fn an_oversized_response_is_an_unknown_outcome_and_is_not_retried() {
+        let request = service_kit::http_client().post(testkit::oversized_server(201).await);
+        let answer = PurchaseResponse::read(request.send().await).await;
+        assert_eq!(answer.label(), "response-too-large");
+        assert!(answer.is_silent() && !answer.is_final());
+        assert_eq!(answer.retry_pause(), None);
     }
 
     #[tokio::test]

@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
+use service_kit::response_body;
 use ticketing_types::{Line, ProblemKind};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
@@ -155,7 +156,8 @@ pub async fn line_up(shop: &Shop, plan: &Plan) {
     let connections = (plan.buyers * plan.clicks).min(WARM_CONNECTIONS_MAX);
     let requests = (0..connections).map(async |_| {
         // A connection returns to the pool only after the response body has been read.
-        shop.http().get(&url).timeout(LINE_UP_TIMEOUT).send().await?.bytes().await
+        let response = shop.http().get(&url).timeout(LINE_UP_TIMEOUT).send().await?;
+        response_body::read(response, PurchaseResponse::LEN_MAX).await
     });
     // Errors are ignored: if the shop is broken, the purchases will show it.
     join_all(requests).await;

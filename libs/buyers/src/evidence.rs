@@ -13,7 +13,7 @@ use ticketing_types::{Card, ChargeStrategy, Effect, Strategy};
 use crate::failover::Failover;
 use crate::held_lock::Observations;
 use crate::shop::Fault;
-use crate::{Burst, LockCounters, LockUse, Phase, Plan, Progress, Record, Shop};
+use crate::{Burst, LockCounters, LockUse, Phase, Plan, Progress, Record, Shop, ShopError};
 
 /// The inputs for a round's verdict.
 #[derive(Debug, Clone)]
@@ -125,12 +125,15 @@ impl Evidence {
         let plan = &self.plan;
         progress.enter(Phase::Resting, 0);
         let (audits, at_rest) = shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
+        if let Err(error @ ShopError::TooLarge { .. }) = &audits {
+            self.gaps.push(error.to_string());
+        }
         let new_event = |after| AuditedEvent { before: Baseline::New, after };
-        self.events = audits.map(|audits| audits.into_iter().map(new_event).collect());
+        self.events = audits.ok().map(|audits| audits.into_iter().map(new_event).collect());
         self.at_rest = at_rest;
         if plan.storm.is_some() {
             let (audits, at_rest) = shop.audit_at_rest(&[plan.storm_event_id()], plan.rest_timeout).await;
-            self.storm_audit = audits.and_then(|mut audits| audits.pop());
+            self.storm_audit = audits.ok().and_then(|mut audits| audits.pop());
             self.at_rest &= at_rest;
         }
 

@@ -16,6 +16,7 @@ use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use service_kit::input::without_password;
+use service_kit::response_body::{self, BodyError, TooLarge};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::PurchaseView;
 use ticketing_types::inventory::{CreateEvent, EventView};
@@ -55,6 +56,9 @@ pub enum ShopError {
     /// The response was an error, or could not be read.
     #[error("{what}: {status} {detail}")]
     Rejected { what: &'static str, status: u16, detail: String },
+    /// The response was not read to its end. The request may have been executed.
+    #[error("{what}: {base}: {limit}")]
+    TooLarge { what: &'static str, base: String, limit: TooLarge },
     /// The strategy exists, but this shop has no server or database for it, or does not allow the round's
     /// fault.
     #[error("{detail}")]
@@ -188,9 +192,13 @@ impl Shop {
         let order = plan.probe_order(plan.probe_event_id());
         self.create_event(&plan.probe_event_id(), "Probe", 1).await?;
 
+        let what = "the purchase that tests the strategy";
         let deadline = Instant::now() + self.retry_budget;
         loop {
             let answer = self.buy(&order, plan.request_timeout).await;
+            if let Some(limit) = answer.too_large() {
+                return Err(ShopError::TooLarge { what, base: without_password(&self.base), limit });
+            }
             let detail = match answer.status {
                 Some(202) => "the shop started it, but did not finish it".to_owned(),
                 _ => answer.detail.clone().unwrap_or_else(|| answer.label()),
@@ -207,11 +215,7 @@ impl Shop {
             let budget_left = deadline.saturating_duration_since(Instant::now());
             let Some(pause) = answer.retry_pause_within(budget_left) else {
                 let status = answer.status.unwrap_or(0);
-                return Err(ShopError::Rejected {
-                    what: "the purchase that tests the strategy",
-                    status,
-                    detail,
-                });
+                return Err(ShopError::Rejected { what, status, detail });
             };
             tokio::time::sleep(pause).await;
         }
@@ -286,28 +290,30 @@ impl Shop {
     /// Repeats these events' audits until they are conclusive and the shop is *at rest* (no pending purchase
     /// and no held seat), or until the timeout.
     ///
-    /// Returns the last audits (`None` if one could not be read), and whether the shop was at rest.
+    /// Returns the last audits (or why one could not be read), and whether the shop was at rest.
     pub async fn audit_at_rest(
         &self,
         events: &[EventId],
         timeout: Duration,
-    ) -> (Option<Vec<AuditReport>>, bool) {
+    ) -> (Result<Vec<AuditReport>, ShopError>, bool) {
         let deadline = Instant::now() + timeout;
         let mut pause = RETRY_INTERVAL;
         loop {
             let mut audits: Vec<AuditReport> = Vec::new();
+            let mut failure = None;
             for id in events {
-                if let Ok(audit) = self.without_retries().audit(id).await {
-                    audits.push(audit);
+                match self.without_retries().audit(id).await {
+                    Ok(audit) => audits.push(audit),
+                    Err(error @ ShopError::TooLarge { .. }) => return (Err(error), false),
+                    Err(error) => failure = Some(error),
                 }
             }
 
-            let has_all_audits = audits.len() == events.len();
-            let at_rest =
-                has_all_audits && audits.iter().all(|audit| audit.purchases.pending == 0 && audit.held == 0);
+            let at_rest = failure.is_none()
+                && audits.iter().all(|audit| audit.purchases.pending == 0 && audit.held == 0);
             let are_verdicts_known = audits.iter().all(|audit| audit.verdict != Verdict::Unknown);
             if (at_rest && are_verdicts_known) || Instant::now() >= deadline {
-                return (has_all_audits.then_some(audits), at_rest);
+                return (failure.map_or(Ok(audits), Err), at_rest);
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(AUDIT_INTERVAL_MAX);
@@ -344,9 +350,9 @@ impl Shop {
         LockCounters { instances: join_all(scrapes).await.into_iter().collect() }
     }
 
-    async fn metrics(&self, instance_url: &str) -> reqwest::Result<String> {
+    async fn metrics(&self, instance_url: &str) -> Result<String, BodyError> {
         let request = self.http.get(format!("{instance_url}/metrics")).timeout(METRICS_TIMEOUT);
-        request.send().await?.error_for_status()?.text().await
+        response_body::text(request.send().await?.error_for_status()?).await
     }
 
     /// Reads the JSON at this path. `what` names the request in an error.
@@ -389,7 +395,13 @@ impl Shop {
         };
         let response = request.timeout(REQUEST_TIMEOUT).send().await.map_err(unreachable)?;
         let status = response.status();
-        let body = response.bytes().await.map_err(unreachable)?;
+        let body =
+            response_body::read(response, response_body::LEN_MAX).await.map_err(|error| match error {
+                BodyError::Transport(error) => unreachable(error),
+                BodyError::TooLarge(limit) => {
+                    ShopError::TooLarge { what, base: without_password(&self.base), limit }
+                }
+            })?;
 
         let detail = if status.is_success() {
             // `null` deserializes to `()` or `None`.

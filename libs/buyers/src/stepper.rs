@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use reqwest::header::{HeaderMap, HeaderValue};
 use service_kit::breakpoints::BreakpointSettings;
+use service_kit::response_body;
 use ticketing_types::header::BREAKPOINTS;
 use ticketing_types::stepping::{Report, Step};
 use tokio::sync::Mutex;
@@ -103,7 +104,7 @@ impl<T: Send + 'static> Stepper<T> {
         let reports = urls.into_iter().map(async |url| {
             let request = shop.http().put(format!("{url}/v1/breakpoints/{name}")).json(&*orders);
             let response = request.timeout(INTERNAL_PORT_TIMEOUT).send().await.ok()?;
-            let report: Report = response.json().await.ok()?;
+            let report: Report = response_body::json(response).await.ok()?;
             report.sql
         });
         join_all(reports).await.into_iter().flatten().next()

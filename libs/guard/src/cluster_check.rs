@@ -15,7 +15,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use lock_client::ClientConfig;
 use serde_json::Value;
 use service_db::{Agreement, Db, Proposal};
-use service_kit::input::http_url;
+use service_kit::{input::http_url, response_body};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -240,7 +240,7 @@ async fn first_response<T>(requests: Vec<impl Future<Output = Option<T>>>) -> Op
 
 /// Sends a status request, and returns the low 32 bits of the cluster id (a UUID) in its response.
 async fn request_cluster_id(request: reqwest::RequestBuilder) -> Option<i32> {
-    let status: Value = request.send().await.ok()?.json().await.ok()?;
+    let status: Value = response_body::json(request.send().await.ok()?).await.ok()?;
     let hex_digits = status["cluster_id"].as_str()?.replace('-', "");
     Some(u128::from_str_radix(&hex_digits, 16).ok()? as i32)
 }

@@ -32,7 +32,7 @@ mod serving;
 mod starting;
 
 // Other crates name a module without its folder, as in `service_kit::faults`.
-pub use calling::{instances, peer, ready};
+pub use calling::{instances, peer, ready, response_body};
 pub use experiments::{breakpoints, faults};
 pub use observing::{machine, metrics, profile, telemetry, traces};
 pub use serving::{bearer, extract, hosts, problem, server, service};

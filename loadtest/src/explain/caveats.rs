@@ -7,7 +7,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use buyers::{Account, RoundReport};
+use buyers::{Account, PurchaseResponse, RoundReport};
+use service_kit::response_body::TooLarge;
 use service_kit::shell_word;
 use ticketing_types::{ProblemKind, plural};
 
@@ -76,6 +77,7 @@ enum Cause {
     NoQuorum,
     Timeout,
     NoResponse,
+    TooLarge,
     /// The status and the slug of any other error.
     Other(String),
 }
@@ -261,6 +263,7 @@ impl Cause {
             (_, Some(LockUnavailable)) => Self::NoQuorum,
             ("timeout", _) => Self::Timeout,
             ("connection-refused" | "connection-lost", _) => Self::NoResponse,
+            (PurchaseResponse::TOO_LARGE, _) => Self::TooLarge,
             _ => Self::Other(label.to_owned()),
         }
     }
@@ -272,6 +275,7 @@ impl Cause {
             Self::NoQuorum => "the shop did not reach a lock quorum in time".to_owned(),
             Self::Timeout => "their request timed out".to_owned(),
             Self::NoResponse => "the shop did not respond".to_owned(),
+            Self::TooLarge => TooLarge(PurchaseResponse::LEN_MAX).to_string(),
             Self::Other(label) => format!("the shop returned \"{}\"", label.escape_debug()),
         }
     }

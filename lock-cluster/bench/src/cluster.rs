@@ -153,8 +153,9 @@ impl Cluster {
         leader
     }
 
-    async fn metrics(&self, url: &str) -> reqwest::Result<String> {
-        self.http.get(format!("{url}/metrics")).timeout(READY_TIMEOUT).send().await?.text().await
+    async fn metrics(&self, url: &str) -> anyhow::Result<String> {
+        let response = self.http.get(format!("{url}/metrics")).timeout(READY_TIMEOUT).send().await?;
+        Ok(service_kit::response_body::text(response).await?)
     }
 
     /// Kills a server with SIGKILL.

@@ -13,7 +13,7 @@ use crate::error::LockError;
 use crate::lazy_pipe::Reply;
 use crate::rules::NodeUrl;
 use crate::transport::Transport;
-use crate::transport::http::{read_problem, root_cause};
+use crate::transport::http::{read_body, read_problem, root_cause};
 
 /// Timeout for one member's status. Covers a new connection and a request on the slowest network.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -183,7 +183,7 @@ async fn send_request<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> 
         return Ok(Err(problem));
     }
 
-    let body = response.bytes().await.map_err(root_cause)?;
+    let body = read_body(response).await?;
     // Decode an empty body as `()`.
     let json = if body.is_empty() { b"null" } else { &body[..] };
     let value =

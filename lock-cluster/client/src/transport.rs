@@ -14,7 +14,7 @@
 
 pub(crate) mod http;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -169,7 +169,8 @@ impl Transport {
         }
     }
 
-    /// Asks the members in turn until one gives a final response or the deadline passes.
+    /// Asks the members in turn until one gives a final response or the deadline passes. Also gives up once
+    /// each member has sent a response that is too large, because retries would download them again.
     pub(crate) async fn call_with_failover<T, F: Future<Output = Reply<T>>>(
         &self,
         deadline: Instant,
@@ -178,7 +179,8 @@ impl Transport {
         let mut route = Route::default();
         let mut requests = HedgedRequests::new();
         let mut failure = None;
-        while Instant::now() < deadline {
+        let mut oversized = BTreeSet::new();
+        while Instant::now() < deadline && oversized.len() < self.nodes.borrow().urls().len() {
             // Ask the next member, and wait for a reply from any member that has been asked.
             let node = route.node(&self.nodes.borrow(), &mut rand::rng());
             let mut nodes_rx = self.nodes.subscribe();
@@ -196,6 +198,10 @@ impl Transport {
                 Ok(Err(problem)) => Some(format!("{node}: {problem}")),
                 Err(error) => Some(format!("{node}: {error}")),
             };
+
+            if reply.as_ref().is_err_and(|error| error == http::TOO_LARGE) && self.is_configured(&node) {
+                oversized.insert(node.clone());
+            }
 
             // The route decides whether the reply is final, or when to try again.
             let step = route.replied(&self.nodes.borrow(), node.clone(), reply.ok(), &mut rand::rng());

@@ -71,6 +71,16 @@ class BadNodeTests(WithClients):
                 self.assertRaises(LockTimeout, waiter.result, PATIENCE)
             self.assert_nothing_is_left()
 
+    def test_an_endless_answer_names_the_limit(self):
+        client = self.client([self.bad_node(b"HTTP/1.1 200 OK\r\n\r\n", b" " * 70000)])
+
+        def error():
+            with self.assertRaises(LockUnavailable) as caught, client.lock("door", wait=0):
+                self.fail("granted")
+            return str(caught.exception)
+
+        until(lambda: "more than 65536 bytes" in error(), "an error that names the limit")
+
     def test_a_node_that_trickles_or_sends_nonsense_is_passed_over(self):
         ok = b"HTTP/1.1 200 OK\r\n"
         answers = [

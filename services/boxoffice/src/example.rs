@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use serde_json::{Value, json};
-use service_kit::{Outgoing, Problem, extract, http_client};
+use service_kit::{Outgoing, Problem, extract, http_client, response_body};
 use ticketing_types::Cart;
 use ticketing_types::inventory::EventList;
 
@@ -46,10 +46,10 @@ pub async fn first_purchase(own_url: &str, url: &str) -> String {
 }
 
 /// Returns the number after the highest one among the newest numbered example events.
-async fn next_event_number(base_url: &str) -> reqwest::Result<u64> {
+async fn next_event_number(base_url: &str) -> anyhow::Result<u64> {
     let url = format!("{base_url}/v1/events?prefix={NUMBERED_PREFIX}");
     let response = http_client().get(url).timeout(LOOKUP_TIMEOUT).send().await?;
-    let newest: EventList = response.json().await?;
+    let newest: EventList = response_body::json(response).await?;
 
     let suffixes = newest.events.iter().filter_map(|event| event.id.as_str().strip_prefix(NUMBERED_PREFIX));
     let numbers = suffixes.filter_map(|suffix| suffix.parse::<u32>().ok());

@@ -19,7 +19,7 @@ use ticketing_types::{EventId, PaymentId, ProblemKind};
 use tokio::time::Instant;
 
 use crate::domain::audit::{Records, ShopAudit, evaluate};
-use crate::upstream::Upstream;
+use crate::upstream::{RECORDS_LEN_MAX, Upstream};
 
 const LOOKUP_BATCH_SIZE: usize = 1000;
 const RETRY_BUDGET: Duration = Duration::from_secs(3);
@@ -197,7 +197,7 @@ async fn look_up<'p, T: DeserializeOwned>(
 
 /// Sends a call with retries, and returns the response's body.
 async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
-    call.retry_for(RETRY_BUDGET).await.map(|response| response.body)
+    call.response_len_max(RECORDS_LEN_MAX).retry_for(RETRY_BUDGET).await.map(|response| response.body)
 }
 
 fn ok_or_log<T>(result: Result<T, CallError>) -> Option<T> {

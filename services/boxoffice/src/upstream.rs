@@ -25,6 +25,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use parking_lot::Mutex;
 use reqwest::Url;
+use service_kit::file::MIB;
 use service_kit::instances::is_dns_url;
 use service_kit::{NoResponse, Outgoing, Peer, Problem};
 use ticketing_types::checkout::STOPPING_FIELD;
@@ -37,6 +38,8 @@ use crate::domain::topology::ServiceView;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The timeout for the front door's own calls, such as the audit's.
 const OWN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The limit for a response that grows with the sales, such as an event's records for the audit.
+pub(crate) const RECORDS_LEN_MAX: usize = 512 * MIB;
 
 /// A service with its instances, or the lock cluster with its members.
 pub(crate) struct Upstream {

@@ -179,8 +179,9 @@ impl Harness {
     /// Waits until all purchases of the event have ended, and audits it.
     pub(crate) async fn audit_at_rest(&self, plan: &Plan) -> anyhow::Result<AuditReport> {
         let (audits, at_rest) = self.shop.audit_at_rest(&plan.event_ids(), WAIT_MAX).await;
+        let mut audits = audits?;
         ensure!(at_rest, "some purchases have not ended within {} s", WAIT_MAX.as_secs());
-        audits.and_then(|mut audits| audits.pop()).context("the audit could not be read")
+        audits.pop().context("the audit could not be read")
     }
 
     /// Partitions a member from the others, until [`Harness::reconnect`] or [`Harness::close`].

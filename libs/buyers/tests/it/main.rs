@@ -118,3 +118,16 @@ async fn an_unavailable_strategy_is_an_error_instead_of_a_verdict() {
         round::run(&shop, &plan(Strategy::Raft), &Progress::default()).await.expect_err("nothing to run");
     assert!(matches!(error, buyers::ShopError::StrategyUnavailable { .. }), "{error}");
 }
+
+#[tokio::test]
+async fn an_oversized_response_ends_a_request_or_an_audit_and_names_the_limit() {
+    let shop = Shop::new(&testkit::oversized_server(200).await).expect("a client");
+    let plan = plan(Strategy::Raft);
+    let assert_names_limit = |error: buyers::ShopError| {
+        assert!(error.to_string().ends_with("the response exceeds the limit of 4 MiB"), "{error}");
+    };
+
+    assert_names_limit(shop.prepare(&plan).await.expect_err("too large"));
+    let (audits, _) = shop.audit_at_rest(&plan.event_ids(), DEADLINE).await;
+    assert_names_limit(audits.expect_err("too large"));
+}

@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
 use service_kit::peer::{causes, shared_tls_client_builder};
-use service_kit::{Secret, input};
+use service_kit::{Secret, input, response_body};
 use ticketing_types::Strategy;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
@@ -97,7 +97,7 @@ impl Consul {
         let status = response.status();
         let index = response.headers().get("x-consul-index");
         let index = index.and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or_default();
-        let text = response.text().await.map_err(|error| error.to_string())?;
+        let text = response_body::text(response).await.map_err(|error| error.to_string())?;
         match serde_json::from_str(&text) {
             Ok(body) => Ok(Reply { status, index, body }),
             Err(_) if status == StatusCode::NOT_FOUND => Ok(Reply { status, index, body: Value::Null }),

@@ -144,3 +144,19 @@ async fn an_empty_url_counts_as_not_configured() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_oversized_response_of_etcd_or_consul_names_the_limit() {
+    let url = testkit::oversized_server(200).await;
+    let servers =
+        LockServerArgs { etcd_urls: vec![url.clone()], consul_url: Some(url), ..LockServerArgs::default() };
+    let guards = guards_for(servers);
+    for strategy in [Strategy::Etcd, Strategy::Consul] {
+        // The last attempt of a call may also time out.
+        eventually(DEADLINE, "an error that names the limit", async || {
+            let error = lock_and_release(&guards, strategy).await.expect_err("no lock");
+            error.to_string().contains("exceeds the limit of 4 MiB").then_some(())
+        })
+        .await;
+    }
+}

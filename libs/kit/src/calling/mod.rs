@@ -6,4 +6,5 @@ pub mod instances;
 pub(crate) mod outgoing;
 pub mod peer;
 pub mod ready;
+pub mod response_body;
 pub(crate) mod retries;

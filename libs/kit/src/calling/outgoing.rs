@@ -9,7 +9,6 @@ use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 use axum::{Router, body::Body};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, header};
-use http_body_util::BodyExt as _;
 use parking_lot::RwLock;
 use tokio::runtime::Handle;
 use tokio_util::{
@@ -19,6 +18,7 @@ use tokio_util::{
 use tower::ServiceExt as _;
 
 use crate::calling::http_client::causes;
+use crate::calling::response_body::{self, BodyError};
 use crate::starting::reserved_port;
 
 /// The services of this process, by base URL.
@@ -33,6 +33,8 @@ pub struct Outgoing {
     pub target: String,
     pub headers: HeaderMap,
     pub body: Bytes,
+    /// The limit for the response's body, in bytes. A longer one is [`NoResponse::Lost`].
+    pub response_len_max: usize,
 }
 
 /// Why there is no response.
@@ -41,7 +43,7 @@ pub enum NoResponse {
     /// The request did not reach the service, for example because the connection was refused.
     #[error("{0}")]
     NotSent(String),
-    /// The connection was lost after the request was sent.
+    /// The request was sent, but the connection was lost or the response was too large.
     #[error("{0}")]
     Lost(String),
     /// No response arrived within the timeout.
@@ -57,7 +59,13 @@ impl Outgoing {
 
     /// A request without headers or a body.
     pub fn new(method: Method, target: impl Into<String>) -> Self {
-        Self { method, target: target.into(), headers: HeaderMap::new(), body: Bytes::new() }
+        Self {
+            method,
+            target: target.into(),
+            headers: HeaderMap::new(),
+            body: Bytes::new(),
+            response_len_max: response_body::LEN_MAX,
+        }
     }
 
     /// Sends the request to the service at `base_url`, and reads the whole response.
@@ -90,19 +98,20 @@ impl Outgoing {
     ) -> Result<Response<Bytes>, NoResponse> {
         let request = self.to_local_request(base_url)?;
         let LocalService { router, runtime, requests, abort } = service;
+        let len_max = self.response_len_max;
         let handling = abort.run_until_cancelled_owned(async move {
             let Ok(response) = router.oneshot(request).await;
             let (head, body) = response.into_parts();
-            let body = body.collect().await.ok()?.to_bytes();
-            Some(Response::from_parts(head, body))
+            response_body::collect(body, len_max).await.map(|body| Response::from_parts(head, body))
         });
 
         // A caller that gives up drops the handle, which cancels the request.
         let task = AbortOnDropHandle::new(requests.spawn_on(handling, &runtime));
         match task.await {
-            Ok(Some(Some(response))) => Ok(response),
+            Ok(Some(Ok(response))) => Ok(response),
+            Ok(Some(Err(BodyError::TooLarge(error)))) => Err(NoResponse::Lost(error.to_string())),
             // In this order: the task panicked, the service stopped, or a fault dropped the response body.
-            Err(_) | Ok(None | Some(None)) => {
+            Err(_) | Ok(None | Some(Err(BodyError::Transport(_)))) => {
                 Err(NoResponse::Lost("the service dropped the request".to_owned()))
             }
         }
@@ -138,7 +147,8 @@ impl Outgoing {
 
         let status = response.status();
         let headers = response.headers().clone();
-        let body = response.bytes().await.map_err(|error| NoResponse::Lost(causes(&error)))?;
+        let body = response_body::read(response, self.response_len_max).await;
+        let body = body.map_err(|error| NoResponse::Lost(causes(&error)))?;
 
         let mut buffered = Response::new(body);
         *buffered.status_mut() = status;

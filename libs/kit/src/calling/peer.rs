@@ -301,6 +301,12 @@ impl Call<'_> {
         self
     }
 
+    /// Sets the limit for the response's body, in bytes. The outcome of a longer one is unknown.
+    pub fn response_len_max(mut self, len_max: usize) -> Self {
+        self.request.response_len_max = len_max;
+        self
+    }
+
     /// Sends the request once. Skips instances that refuse the connection.
     pub async fn send<T: DeserializeOwned>(&self) -> Result<PeerResponse<T>, CallError> {
         let Inner { name: peer, instances, http, .. } = self.peer;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::anyhow;
 use backon::{ConstantBuilder, Retryable as _};
 
-use crate::http_client;
+use crate::{http_client, response_body};
 
 const POLLING: ConstantBuilder =
     ConstantBuilder::new().with_delay(Duration::from_millis(50)).without_max_times();
@@ -17,7 +17,9 @@ pub async fn wait(url: &str, timeout: Duration) -> anyhow::Result<()> {
     let check = || async {
         match http.get(format!("{url}/readyz")).timeout(timeout).send().await {
             Ok(response) if response.status().is_success() => Ok(()),
-            Ok(response) => Err(failure_details(response.text().await.unwrap_or_default())),
+            Ok(response) => Err(response_body::text(response)
+                .await
+                .map_or_else(|error| error.to_string(), failure_details)),
             Err(error) => Err(error.to_string()),
         }
     };

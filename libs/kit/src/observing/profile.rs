@@ -29,9 +29,9 @@ pub async fn of_service(http: &reqwest::Client, url: &str) -> String {
     }
 }
 
-async fn get_healthz(http: &reqwest::Client, url: &str) -> reqwest::Result<HealthzBody> {
+async fn get_healthz(http: &reqwest::Client, url: &str) -> anyhow::Result<HealthzBody> {
     let response = http.get(format!("{url}/healthz")).timeout(HEALTHZ_TIMEOUT).send().await?;
-    response.json().await
+    crate::response_body::json(response).await
 }
 
 /// Returns the command that uses the profile of this program, such as `cargo build --release` for `build`.

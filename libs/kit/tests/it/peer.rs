@@ -76,6 +76,34 @@ async fn a_timeout_is_an_unknown_outcome_and_cancels_the_request() {
 }
 
 #[tokio::test]
+async fn a_response_beyond_the_limit_of_its_call_is_an_unknown_outcome() {
+    // With its quotes, the JSON string has exactly 2 KiB.
+    let demo = start(Router::new().route("/", put(|| async { Json("x".repeat(2046)) })));
+    for url in local_and_network_urls(&demo) {
+        let peer = peer(&[&url]);
+        peer.put("/").response_len_max(2048).send::<String>().await.unwrap();
+        let error = peer.put("/").response_len_max(1024).send::<String>().await.unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "the outcome at demo is unknown: the response exceeds the limit of 1 KiB"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_response_without_a_length_is_read_only_up_to_the_default_limit() {
+    // Read to its end, the 409 would mean that nothing was done.
+    for status in [200, 409] {
+        let url = testkit::oversized_server(status).await;
+        let error = peer(&[&url]).put("/").send::<()>().await.unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "the outcome at demo is unknown: the response exceeds the limit of 4 MiB"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_503_with_retry_after_is_busy_and_without_it_unknown() {
     let demo = start(
         Router::new()

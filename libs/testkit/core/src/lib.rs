@@ -13,6 +13,7 @@
 //! * [`cut_after`] cancels a future at one of its await points.
 //! * [`LockServer`] starts Redis, etcd or Consul.
 //! * [`Relay`] is a proxy that closes or silently drops its connections.
+//! * [`oversized_server`] sends responses that are too large.
 //! * [`command()`] and [`parse_flags`] keep the shell's environment variables out of programs and flags.
 //! * [`Program`] runs a child process, and can pause, stop or kill it.
 //! * [`Tool`] finds a program such as k6 or Node, if its version is suitable.
@@ -30,6 +31,7 @@ mod eventually;
 mod flags;
 mod lock_server;
 mod outputs;
+mod oversized;
 mod program;
 mod relay;
 mod reply;
@@ -49,6 +51,7 @@ pub use eventually::{DEADLINE, eventually, found_within, wait_ready};
 pub use flags::{check_flags, parse_flags, try_parse_flags};
 pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
+pub use oversized::oversized_server;
 pub use program::{Program, free_ports};
 pub use relay::{Cut, Relay};
 pub use reply::{Reply, http_client, send, try_send};

@@ -148,6 +148,6 @@ async fn choose_load(shop: &Shop, with_lock: &Plan) -> Result<Load, ShopError> {
     let load = Load::of(latencies_ms, started_at.elapsed());
 
     // The shop captures payments after it responds. Wait for that, or it would slow down the first rate.
-    shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
+    _ = shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
     Ok(load)
 }

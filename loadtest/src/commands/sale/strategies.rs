@@ -113,7 +113,7 @@ impl Contender {
             shop.prepare(&plan).await?;
             let buy = async |order| drop(shop.buy(&order, plan.request_timeout).await);
             futures::stream::iter(plan.burst_orders()).for_each_concurrent(WARM_UP_CLIENTS, buy).await;
-            shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
+            _ = shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
         }
         let side =
             Side { setting: plan.strategy.name(), strategy: plan.strategy, rounds: Vec::new(), unavailable };

@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Limited};
 use lock_api::{Leader, PROTOCOL, Problem, Reason};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Upgraded};
 use serde::Deserialize;
@@ -19,6 +21,10 @@ use crate::lazy_pipe::Reply;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit on concurrent connection attempts for one pipe.
 const CONNECT_ATTEMPTS_MAX: usize = 8;
+/// The limit for a response's body. The longest list of locks has about 3 MiB.
+const BODY_BYTES_MAX: usize = 4 << 20;
+/// The transport failure for a longer body. The member may have executed the request.
+pub(super) const TOO_LARGE: &str = "the response exceeds the limit of 4 MiB";
 
 pub(super) fn client() -> Result<Client, LockError> {
     // Disable connection pooling: behind a load balancer, a reused connection would always lead to the
@@ -77,7 +83,7 @@ pub(crate) async fn read_problem(response: Response) -> Result<Problem, String> 
     }
 
     let status = response.status();
-    let body = response.bytes().await.map_err(root_cause)?;
+    let body = read_body(response).await?;
     let Body { r#type, mut detail, leader } = serde_json::from_slice(&body).unwrap_or_default();
     if detail.is_empty() {
         detail = format!("unexpected HTTP status {status}");
@@ -85,6 +91,15 @@ pub(crate) async fn read_problem(response: Response) -> Result<Problem, String> 
     let slug = r#type.rsplit('/').next().unwrap_or_default();
     let reason = Reason::read(slug, status.as_u16());
     Ok(Problem { reason, detail, leader })
+}
+
+/// Reads a body of at most [`BODY_BYTES_MAX`], so that a wrong URL cannot fill the memory.
+pub(crate) async fn read_body(response: Response) -> Result<Bytes, String> {
+    match Limited::new(reqwest::Body::from(response), BODY_BYTES_MAX).collect().await {
+        Ok(chunks) => Ok(chunks.to_bytes()),
+        // `Limited` returns either the body's error or its own.
+        Err(error) => Err(error.downcast().map_or(TOO_LARGE.to_owned(), |error| root_cause(*error))),
+    }
 }
 
 /// Returns an error's root cause. reqwest's own message only repeats the URL.

@@ -91,3 +91,27 @@ async fn a_missing_or_wrong_token_is_reported_as_unauthorized() {
         assert!(output.status.success(), "{output:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_oversized_response_is_no_rejection_and_the_error_names_the_limit() {
+    for status in [200, 409] {
+        let url = testkit::oversized_server(status).await;
+        for args in [&["status"][..], &["break", "a", "--fencing-token", "1"], &["lock", "a", "--", "true"]] {
+            let output = lockctl(&url, args).output().await.expect("lockctl starts");
+            let printed = text(&output.stdout) + &text(&output.stderr);
+            assert!(printed.contains("exceeds the limit of 4 MiB"), "{args:?}: {printed}");
+            assert_eq!(output.status.code(), Some(EXIT_UNAVAILABLE), "{args:?}: {printed}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_with_oversized_responses_is_passed_over() {
+    let shell = Shell::start().await;
+    let urls = format!("{},{}", testkit::oversized_server(409).await, shell.url());
+    // The first member is chosen at random.
+    for _ in 0..5 {
+        let output = lockctl(&urls, &["list"]).output().await.expect("lockctl starts");
+        assert!(output.status.success(), "{output:?}");
+    }
+}

@@ -19,6 +19,7 @@ use ticketing_types::gateway::{Ledger, LedgerLookup};
 use self::cache::{COUNT_TIMEOUT, Cache};
 use crate::domain::counts;
 use crate::state::AppState;
+use crate::upstream::RECORDS_LEN_MAX;
 
 /// Ids per lookup. This many fit into one request, even at their maximum length.
 const LOOKUP_BATCH_SIZE: usize = 500;
@@ -96,5 +97,5 @@ async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError>
 
 /// Sends one call of a count, which may take longer than the front door's other calls.
 async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
-    Ok(call.timeout(COUNT_TIMEOUT).send().await?.body)
+    Ok(call.timeout(COUNT_TIMEOUT).response_len_max(RECORDS_LEN_MAX).send().await?.body)
 }

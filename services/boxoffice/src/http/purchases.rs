@@ -51,6 +51,7 @@ pub(super) async fn buy(
     }
     let _in_flight = state.shedder.start_purchase()?;
     let mut request = upstream::to_outgoing(request).await?;
+    request.response_len_max = RESPONSE_LEN_MAX;
     let key = idempotency_key(&request.headers);
     let Prepared { purchase_hashes, ignored } = prepare(&state, &stage, &mut request, key.as_ref()).await?;
 

@@ -40,7 +40,7 @@ pub(crate) async fn to_outgoing(request: Request) -> Result<Outgoing, Problem> {
 
     let headers = keep_headers(&parts.headers, &REQUEST_HEADERS);
     let body = read_body(body).await?;
-    Ok(Outgoing { method: parts.method, target, headers, body })
+    Ok(Outgoing { headers, body, ..Outgoing::new(parts.method, target) })
 }
 
 /// Returns those headers of a service's response that are for the client.

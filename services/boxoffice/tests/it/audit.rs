@@ -173,6 +173,23 @@ async fn records_that_agree_pass() {
 }
 
 #[tokio::test]
+async fn records_may_be_larger_than_other_responses() {
+    let padding = " ".repeat(service_kit::response_body::LEN_MAX);
+    let records = json!({"purchases": [purchase("completed")]}).to_string() + &padding;
+    let checkout = Stub::start(Router::new().fallback(get(async move || records)));
+    let inventory = inventory();
+    let billing = billing();
+    let gateway = gateway(1);
+    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+
+    assert_eq!(door.get_json("/v1/audit/gala").await["verdict"], "pass");
+
+    let forwarded = testkit::send(testkit::http_client().get(door.url("/v1/purchases/p-1"))).await;
+    let problem = forwarded.body.to_string();
+    assert!(problem.contains("outcome-unknown") && problem.contains("limit of 4 MiB"), "{problem}");
+}
+
+#[tokio::test]
 async fn a_second_capture_in_the_ledger_alone_is_found() {
     let inventory = inventory();
     let checkout = checkout();

@@ -2,7 +2,7 @@
 
 use reqwest::{Response, StatusCode};
 use serde_json::Value;
-use service_kit::peer::causes;
+use service_kit::{peer::causes, response_body};
 
 /// The errors after which etcd's own client logs in again. Their HTTP statuses differ, so match the text.
 const LOGIN_ERRORS: [&str; 3] = ["invalid auth token", "revision of auth store is old", "user name is empty"];
@@ -27,7 +27,7 @@ impl From<reqwest::Error> for Failure {
 pub(super) async fn read_json(response: Response) -> Result<Value, Failure> {
     let status = response.status();
     let url = response.url().clone();
-    let text = response.text().await?;
+    let text = response_body::text(response).await.map_err(|error| Failure::Transient(causes(&error)))?;
 
     // Streaming endpoints, such as keep-alive, report errors in the body.
     if let Ok(body) = serde_json::from_str::<Value>(&text)

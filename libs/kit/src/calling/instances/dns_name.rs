@@ -10,6 +10,7 @@ use http::{StatusCode, header};
 use reqwest::Url;
 
 use crate::calling::http_client::{causes, http_client_builder};
+use crate::calling::response_body::{self, BodyError};
 use crate::serving::identity::{self, Identity};
 
 /// Marks a URL for discovery, as in `dns+http://inventory:8201`.
@@ -18,7 +19,7 @@ const SCHEME_PREFIX: &str = "dns+";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest response to `GET /instance`, in bytes.
-const RESPONSE_LEN_MAX: u64 = 4096;
+const RESPONSE_LEN_MAX: usize = 4096;
 
 /// Whether this URL selects DNS service discovery.
 pub fn is_dns_url(url: &str) -> bool {
@@ -88,11 +89,11 @@ impl DnsName {
         if status.is_server_error() {
             return Err(NotFound::NoResponse(address, status.to_string()));
         }
-        if response.content_length().is_none_or(|len| len > RESPONSE_LEN_MAX) {
-            return Err(unrecognized());
-        }
 
-        let body = response.bytes().await.map_err(no_response)?;
+        let body = response_body::read(response, RESPONSE_LEN_MAX).await.map_err(|error| match error {
+            BodyError::Transport(error) => no_response(error),
+            BodyError::TooLarge(_) => unrecognized(),
+        })?;
         let identity: Identity = serde_json::from_slice(&body).map_err(|_| unrecognized())?;
         if identity.service != self.service {
             return Err(foreign(format!("is {:?}, not {}", identity.service, self.service)));

@@ -71,6 +71,10 @@ impl EventTracker {
         }
         let (ids, baselines) = self.existing_events(events).await;
         let (audits, at_rest) = self.shop.audit_at_rest(&ids, evidence.plan.rest_timeout).await;
+        if let Err(error @ ShopError::TooLarge { .. }) = &audits {
+            evidence.gaps.push(error.to_string());
+        }
+        let audits = audits.ok();
         if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
             evidence.gaps.push("the shop stopped responding, so nothing could be audited".to_owned());
         }

@@ -19,6 +19,7 @@ use tokio::time::timeout;
 use crate::stage::domain::room::{self, PREFIX};
 use crate::stage::domain::tally::{RoomView, Tally};
 use crate::state::AppState;
+use crate::upstream::RECORDS_LEN_MAX;
 
 const CACHE_TTL: Duration = Duration::from_millis(500);
 /// The timeout for the call to inventory, and for all calls to checkout together. The next refresh continues
@@ -140,7 +141,8 @@ async fn count_new_purchases(state: &AppState, room: &EventView, tally: &mut Tal
     }
 
     let checkout = &state.checkout().peer;
-    let records = checkout.get(format!("/v1/audit-records/{}", room.id)).send::<Records>().await?.body;
+    let call = checkout.get(format!("/v1/audit-records/{}", room.id));
+    let records = call.response_len_max(RECORDS_LEN_MAX).send::<Records>().await?.body;
     for Record { id, status } in records.purchases {
         let got_tickets = matches!(status, PurchaseStatus::Completed | PurchaseStatus::Cancelled);
         if got_tickets && !tally.contains(&id) {
