@@ -49,6 +49,7 @@ __version__ = "0.15.0"
 
 SESSIONS_PER_LOCK = 2  # of one client: the holder, and the next waiter
 ANSWER_BYTES_MAX = 65536
+TOKEN_FLOOR_MAX = 2**61  # the cluster's limit, unless its tokens are higher
 TRIES_PER_ROUND = 10  # to find the leader behind a load balancer; then the client pauses
 
 # Each block has one connection. All blocks of a client share the slots for further ones: see `_Connections`.
@@ -145,6 +146,8 @@ class LockClient:
         self._ttl = ttl
         self._label = label
         self._token_floor = 0
+        # Above TOKEN_FLOOR_MAX. It is stored separately, so that its rejection keeps the floor of other rows.
+        self._high_floor = 0
 
     def lock(self, *names: str, wait: float = 10.0) -> "Lock":
         """Holds all of `names` during a `with` block, an `async with` block, or each call of a decorated
@@ -175,9 +178,15 @@ class LockClient:
         its data.
 
         Sends no request, so async code can call it, too.
+
+        The cluster rejects a token above 2**61, unless its own have reached it. The client then logs a
+        warning and drops that floor, so that one damaged row does not block other locks.
         """
         with _background().mutex:
-            self._token_floor = max(self._token_floor, token)
+            if token <= TOKEN_FLOOR_MAX:
+                self._token_floor = max(self._token_floor, token)
+            else:
+                self._high_floor = max(self._high_floor, token)
 
 
 class Lock:
@@ -194,7 +203,7 @@ class Lock:
         self._request = self._new_request()
         try:
             self._request.start()
-            return self._request.grant.result()
+            return self._request.result()
         except BaseException:
             self._request.release()
             raise
@@ -209,7 +218,7 @@ class Lock:
         try:
             self._request.start()
             await _wait_for_future(self._request.grant, None)
-            return self._request.grant.result()
+            return self._request.result()
         except BaseException:
             self._request.release()
             raise
@@ -380,6 +389,7 @@ class _Request:
         self.wait_until = _now() + wait
         self.retry_until = _now() + max(wait, ANSWER_TIME)
         self.grant: Future[Grant] = Future()
+        self.rejected_floor = 0
         self._owner = weakref.ref(owner)
         self._owners_loop = _callers_loop()
         # Weak references, so that a dropped task still releases its locks.
@@ -396,6 +406,18 @@ class _Request:
 
     def start(self) -> None:
         self._closed = asyncio.run_coroutine_threadsafe(self._run(), self._background.loop())
+
+    def result(self) -> Grant:
+        """Waits for the grant. Logs a rejected floor on the caller's thread, as `end_block` does a loss."""
+        try:
+            return self.grant.result()
+        finally:
+            if self.rejected_floor:
+                _log.warning(
+                    "the lock cluster rejected the token floor %d, which is above 2**61, so it is ignored: "
+                    "repair the row with this token",
+                    self.rejected_floor,
+                )
 
     def release(self) -> Future[None] | None:
         """Ends the wait or releases the locks, and returns at once. The result, if any, completes when the
@@ -560,12 +582,17 @@ class _Session:
     async def open(self) -> None:
         request = self._request
         client = self._request.client
-        body = {"ttl_ms": round(self._ttl * 1000), "label": client._label, "token_floor": client._token_floor}
+        floor = client._high_floor or client._token_floor
+        body = {"ttl_ms": round(self._ttl * 1000), "label": client._label, "token_floor": floor}
         # A cancellation does not stop this call at once: the close could overtake it, and the session would
         # stay open.
         answer = await self._cluster.call(
             _Call("PUT", self._path, body, request.is_overdue, request.retry_until)
         )
+        if answer.status == 400 and floor > TOKEN_FLOOR_MAX and "token_floor" in str(answer):
+            client._high_floor = 0
+            request.rejected_floor = floor
+            return await self.open()
         if answer.status not in (200, 201):
             raise answer.error()
         self._renewed_at = answer.sent_at

@@ -70,8 +70,8 @@ pub struct OpenSession {
     #[serde(default)]
     #[schema(value_type = String, example = "inventory-1")]
     pub label: Label,
-    /// Highest fencing token that the client's storage has seen, up to 2^61. All later tokens are higher,
-    /// even if the cluster has lost its data.
+    /// Highest fencing token that the client's storage has seen. All later tokens are higher, even if the
+    /// cluster has lost its data. A floor above 2^61 gets 400, unless the cluster's tokens have reached it.
     #[serde(default)]
     #[schema(value_type = Option<u64>, example = 0)]
     pub token_floor: Option<FencingToken>,

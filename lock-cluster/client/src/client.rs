@@ -116,7 +116,7 @@ impl LockClient {
             match session.update(|rules| rules.acquired(acquire_id, answer, in_doubt)) {
                 Acquired::Granted(granted) if !session.is_lost() => {
                     let token = granted.fencing_token.get();
-                    self.shared.remember_token(token);
+                    self.shared.token_floor().raise(token);
                     tracing::Span::current().record("fencing_token", token);
                     return Ok(Grant::new(attempt, token, &granted.names));
                 }
@@ -153,8 +153,13 @@ impl LockClient {
 
     /// Makes the tokens of later acquires higher than `token`. Call it when your storage rejects a write
     /// because it has already seen `token`: a cluster that lost its data restarts from a lower one.
+    ///
+    /// The cluster rejects a token above 2^61, unless its own have reached it. The client then logs a warning
+    /// and drops that floor, so that one damaged row does not block other locks.
     pub fn raise_token_floor(&self, token: u64) {
-        self.shared.remember_token(token);
+        if !self.shared.token_floor().raise(token) {
+            return;
+        }
         // The floor is sent only when a session opens, so retire this one. Its grants stay valid.
         if let Some(session) = self.shared.session() {
             session.update(rules::Session::retire);

@@ -19,7 +19,7 @@ pub struct ClientConfig {
     /// This client's name in lock listings; at most 128 bytes.
     pub label: String,
     /// The highest fencing token that this client's storage has seen, 0 if none. A cluster that has lost its
-    /// data then continues with higher tokens.
+    /// data then continues with higher tokens. [`crate::LockClient::raise_token_floor`] states the limit.
     pub token_floor: u64,
     /// Bearer token, if the cluster requires one.
     pub token: Option<String>,

@@ -58,6 +58,7 @@ pub mod rules;
 mod session;
 mod shared;
 mod status;
+mod token_floor;
 mod transport;
 
 pub use client::LockClient;

@@ -3,11 +3,11 @@
 //! A session is the lease that owns the client's locks. A new one is needed if the current one may have
 //! expired, was retired, or has too many unacknowledged acquires.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lock_api::{Call, CallResponse, OpenSession};
+use lock_api::{Call, CallResponse, OpenSession, Reason};
+use lock_core::limits::CLIENT_TOKEN_FLOOR_MAX;
 use lock_core::{AcquireId, FencingToken, Label, SessionId, TtlMs};
 use tokio::runtime::Handle;
 use tokio::sync::OwnedMutexGuard;
@@ -20,6 +20,7 @@ use uuid::Uuid;
 use crate::error::LockError;
 use crate::rules;
 use crate::session::{self, SessionLog, SharedSession};
+use crate::token_floor::TokenFloor;
 use crate::transport::{CallOutcome, Transport};
 
 /// How long opening a session waits for a response before another member is also asked.
@@ -37,8 +38,7 @@ pub(crate) struct Shared {
     ttl: TtlMs,
     label: Label,
     log: Arc<SessionLog>,
-    /// The highest fencing token seen so far. A new session sends it as its token floor.
-    highest_token: AtomicU64,
+    token_floor: Mutex<TokenFloor>,
     session: Mutex<Option<Arc<SharedSession>>>,
     /// Held while opening a session, so that concurrent acquires open only one.
     open_lock: Arc<tokio::sync::Mutex<()>>,
@@ -51,12 +51,14 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(transport: Transport, ttl: TtlMs, label: Label, token_floor: u64) -> Self {
+        let mut floor = TokenFloor::default();
+        floor.raise(token_floor);
         Self {
             transport: Arc::new(transport),
             ttl,
             log: Arc::new(SessionLog::new(label.clone())),
             label,
-            highest_token: AtomicU64::new(token_floor),
+            token_floor: Mutex::new(floor),
             session: Mutex::default(),
             open_lock: Arc::default(),
             closing: CancellationToken::new(),
@@ -65,9 +67,9 @@ impl Shared {
         }
     }
 
-    /// Makes the tokens of the next session higher than this one.
-    pub(crate) fn remember_token(&self, token: u64) {
-        self.highest_token.fetch_max(token, Ordering::Relaxed);
+    /// Returns the floor for the tokens of the next session.
+    pub(crate) fn token_floor(&self) -> MutexGuard<'_, TokenFloor> {
+        self.token_floor.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Tells the keep-alive tasks to close their sessions, and waits for all background tasks, up to
@@ -142,7 +144,8 @@ impl Drop for Shared {
     }
 }
 
-/// Opens a session and makes it the current one.
+/// Opens a session and makes it the current one. If the cluster rejects the token floor, this only drops it,
+/// and the caller tries again.
 async fn open_session(
     shared: Arc<Shared>,
     deadline: Instant,
@@ -150,8 +153,8 @@ async fn open_session(
 ) -> Result<(), LockError> {
     // A random (v4) UUID, because anyone who guesses the id can close the session.
     let id = SessionId::new(Uuid::new_v4());
-    let highest_token = shared.highest_token.load(Ordering::Relaxed);
-    let token_floor = (highest_token > 0).then(|| FencingToken::new(highest_token));
+    let floor = shared.token_floor().get();
+    let token_floor = (floor > 0).then(|| FencingToken::new(floor));
     let open = OpenSession { ttl_ms: shared.ttl, label: shared.label.clone(), token_floor };
     let next_request = || (Call::Open(id, open.clone()), OPEN_HEDGE_AFTER);
 
@@ -165,6 +168,19 @@ async fn open_session(
         outcome = shared.transport.call(deadline + OPEN_GRACE, next_request) => outcome?,
         () = abandoned => return Err(shared.open_timeout_error()),
     };
+    // The TTL and the label are valid by their types, so only the floor can be invalid.
+    if floor > CLIENT_TOKEN_FLOOR_MAX
+        && answer.as_ref().is_err_and(|problem| problem.reason == Reason::InvalidRequest)
+    {
+        shared.token_floor().drop_rejected(floor);
+        tracing::warn!(
+            service.instance = shared.label.as_str(),
+            token_floor = floor,
+            "the lock cluster rejected a token floor above 2^61, so it is ignored: repair the row with \
+             this token"
+        );
+        return Ok(());
+    }
     let CallResponse::Opened(opened) = answer? else {
         return Err(LockError::unavailable("a member's response does not match the request"));
     };

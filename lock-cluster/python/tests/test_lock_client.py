@@ -35,6 +35,18 @@ class LockClientTests(WithClients):
                 with patch("time.clock_gettime", lambda clock: read(clock) + 3600 * (clock == counts_sleep)):
                     self.assertTrue(grant.is_lost())
 
+    def test_a_rejected_floor_is_logged_and_dropped_and_the_valid_one_is_kept(self):
+        client = self.client()
+        client.raise_token_floor(1000)
+        for token, damaged in enumerate([2**61 + 1, 2**64], start=1001):
+            client.raise_token_floor(damaged)
+            with self.assertLogs("lock_client", "WARNING") as logs:
+                self.assertEqual(self.take(client), token)
+            self.assertIn(f"rejected the token floor {damaged}", logs.output[0])
+        with patch("lock_client._log") as log:
+            self.take(client)
+        log.warning.assert_not_called()
+
     def test_threads_that_share_a_client_take_turns_with_growing_tokens(self):
         client, steps = self.client(), []
 

@@ -93,9 +93,8 @@ impl<R: ServiceRt> LockService<R> {
     }
 
     /// Makes all later tokens higher than one that a client has seen. A cluster that has lost its data
-    /// needs this. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is clamped to it.
-    pub(super) async fn ensure_tokens_above(&self, seen: FencingToken) -> Result<(), Problem> {
-        let floor = seen.min(FencingToken::new(CLIENT_TOKEN_FLOOR_MAX));
+    /// needs this. Rejects a raise above [`CLIENT_TOKEN_FLOOR_MAX`] before anything enters the log.
+    pub(super) async fn ensure_tokens_above(&self, floor: FencingToken) -> Result<(), Problem> {
         if floor <= self.inner.replica.look(LockState::last_token) {
             return Ok(());
         }
@@ -103,11 +102,16 @@ impl<R: ServiceRt> LockService<R> {
         // The local state can be stale, for example after a restart. Only a linearizable read proves data
         // loss.
         let last = self.last_token().await?;
-        if floor > last {
-            tracing::warn!(%last, %floor, "a client has seen higher fencing tokens: continuing above them");
-            self.raise_token_floor(floor).await?;
+        if floor <= last {
+            return Ok(());
         }
-        Ok(())
+        if floor.get() > CLIENT_TOKEN_FLOOR_MAX {
+            let detail =
+                format!("token_floor {floor} exceeds both the limit of 2^61 and the cluster's tokens");
+            return Err(Problem::new(Reason::InvalidRequest, detail));
+        }
+        tracing::warn!(%last, %floor, "a client has seen higher fencing tokens: continuing above them");
+        self.raise_token_floor(floor).await.map(drop)
     }
 
     async fn raise_token_floor(&self, floor: FencingToken) -> Result<FencingToken, Problem> {

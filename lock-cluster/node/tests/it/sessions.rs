@@ -12,6 +12,8 @@ use uuid::Uuid;
 use crate::api::until_waiters;
 use crate::cluster::Cluster;
 
+const CLIENT_TOKEN_FLOOR_MAX: u64 = 1 << 61;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn opening_again_is_the_same_session_and_closing_again_is_no_error() {
     let cluster = Cluster::start_steady(3).await;
@@ -155,24 +157,49 @@ async fn acknowledging_an_unused_acquire_id_is_rejected_without_harm() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_can_raise_the_tokens_but_not_use_them_up() {
-    const CLIENT_TOKEN_FLOOR_MAX: u64 = 1 << 61;
     let cluster = Cluster::start(1).await;
     let open_with_floor = async |token_floor: u64| {
         let path = format!("/v1/sessions/{}", Uuid::new_v4());
         let body = json!({ "ttl_ms": 5000, "token_floor": token_floor });
-        cluster.api.retry_at_leader(Method::PUT, &path, Some(&body)).await.expect(201);
+        cluster.api.retry_at_leader(Method::PUT, &path, Some(&body)).await
     };
     let session = cluster.session().await;
 
-    open_with_floor(1_000).await;
+    open_with_floor(1_000).await.expect(201);
     assert_eq!(session.expect_grant(1, &["a"], 0).await, 1_001);
-    open_with_floor(500).await;
+    open_with_floor(500).await.expect(201);
     assert_eq!(session.expect_grant(2, &["b"], 0).await, 1_002, "a lower floor must have no effect");
 
-    // A client's floor is capped.
-    open_with_floor(u64::MAX).await;
-    assert_eq!(session.expect_grant(3, &["c"], 0).await, CLIENT_TOKEN_FLOOR_MAX + 1);
+    for floor in [CLIENT_TOKEN_FLOOR_MAX + 1, u64::MAX] {
+        open_with_floor(floor).await.expect_problem(400, "invalid-request");
+    }
+    assert_eq!(session.expect_grant(3, &["c"], 0).await, 1_003, "a rejected floor must have no effect");
+
+    open_with_floor(CLIENT_TOKEN_FLOOR_MAX).await.expect(201);
+    assert_eq!(session.expect_grant(4, &["d"], 0).await, CLIENT_TOKEN_FLOOR_MAX + 1);
+    // Above the limit, a floor is valid once the tokens have reached it.
+    open_with_floor(CLIENT_TOKEN_FLOOR_MAX + 1).await.expect(201);
+    open_with_floor(CLIENT_TOKEN_FLOOR_MAX + 2).await.expect_problem(400, "invalid-request");
+
     let admin = cluster.admin();
     let backup = admin.backup().await.expect("a backup");
     admin.restore(&backup, Some(backup.last_token + (1 << 32))).await.expect("there is room for a restore");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_drops_a_rejected_floor_and_keeps_the_valid_one() {
+    const DAMAGED: u64 = CLIENT_TOKEN_FLOOR_MAX + 1;
+    let cluster = Cluster::start_steady(1).await;
+    let client = cluster.client("shop", Duration::from_secs(300)).await;
+
+    client.raise_token_floor(1_000);
+    client.raise_token_floor(DAMAGED);
+    let grant = client.acquire(&["a".to_owned()], Duration::from_secs(60)).await.expect("a grant");
+    assert_eq!(grant.fencing_token(), 1_001);
+
+    // Each write to the damaged row reports its token again. That must not cost a new session.
+    let session_id = client.session_id();
+    client.raise_token_floor(DAMAGED);
+    drop(client.acquire(&["b".to_owned()], Duration::from_secs(60)).await.expect("a grant"));
+    assert_eq!(client.session_id(), session_id);
 }
