@@ -19,6 +19,7 @@ use super::workers::page_faults::PageFaults;
 use super::workers::room::Room;
 use super::workers::rounds::Rounds;
 use super::workers::scenes::Scenes;
+use super::workers::stock::StockPollers;
 use crate::state::AppState;
 
 /// The limit on concurrent streams. Each page has one.
@@ -52,6 +53,8 @@ pub(crate) struct Inner {
     pub(super) page_faults: PageFaults,
     /// The messages for all open pages.
     pub(super) feed: broadcast::Sender<Vec<Event>>,
+    /// Reads the stock of the events that the pages watch.
+    pub(super) stock: StockPollers,
     /// One slot for each open page.
     pub(super) streams: Slots,
 }
@@ -78,6 +81,7 @@ impl Stage {
             pages: Pages::default(),
             page_faults: PageFaults::default(),
             feed: broadcast::Sender::new(FEED_LAG_MAX),
+            stock: StockPollers::default(),
             streams: Slots::new(STREAMS_MAX),
         }))
     }

@@ -16,7 +16,7 @@ use service_kit::Hosts;
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 
-use crate::stub::{FrontDoor, Stub, config, leader_routes, lock_args};
+use crate::stub::{FrontDoor, Mode, Stub, config, leader_routes, lock_args};
 
 /// Shorter than the 4 seconds for which a graceful shutdown drains in-flight requests.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -131,6 +131,66 @@ async fn the_stream_tells_what_changes_and_ends_with_the_front_door() {
         .expect("an open stream does not delay the shutdown");
 }
 
+/// Starts an inventory stub whose stock is the number of the read, so that no two responses are equal.
+fn counting_inventory() -> Stub {
+    let reads = Arc::new(AtomicU64::new(0));
+    let show = async move || Json(reads.fetch_add(1, SeqCst));
+    Stub::start(Router::new().route("/v1/events/{id}", get(show)))
+}
+
+#[tokio::test]
+async fn one_read_of_the_stock_serves_all_streams_of_an_event() {
+    let inventory = counting_inventory();
+    let door = FrontDoor::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
+    let mut streams = Vec::new();
+    for _ in 0..20 {
+        streams.push((door.get("/v1/stream?event_id=gala").await, String::new()));
+    }
+
+    // A stream may skip a read if the machine stalls, so there are several tries.
+    for _ in 0..10 {
+        let next_read = inventory.count("GET /v1/events/gala") as u64;
+        let mut reads = Vec::new();
+        for (stream, text) in &mut streams {
+            reads.push(first_stock_from(stream, text, next_read).await);
+        }
+        if reads.iter().all(|read| *read == reads[0]) {
+            return;
+        }
+    }
+    panic!("each stream got its own read");
+}
+
+#[tokio::test]
+async fn a_new_stream_gets_no_old_stock_and_the_reads_end_with_the_last_stream() {
+    let inventory = counting_inventory();
+    let door = FrontDoor::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
+    let reads = || inventory.count("GET /v1/events/gala");
+    let mut first = door.get("/v1/stream?event_id=gala").await;
+    first_stock_from(&mut first, &mut String::new(), 0).await;
+
+    // Once another read has begun, the last successful one is over.
+    inventory.set_mode(Mode::DropsResponses);
+    let reads_before = reads();
+    testkit::eventually(DEADLINE, "a failed read", async || (reads() > reads_before).then_some(())).await;
+    let second = door.get("/v1/stream?event_id=gala&end_after=0.3s").await.text().await.expect("a body");
+    assert_eq!(last_event(&second, "stock"), None);
+
+    // Another event's reads serve as the clock.
+    drop(first);
+    inventory.set_mode(Mode::Healthy);
+    let mut other = door.get("/v1/stream?event_id=ball").await;
+    let mut text = String::new();
+    for _ in 0..10 {
+        let reads_before = reads();
+        first_stock_from(&mut other, &mut text, inventory.count("GET /v1/events") as u64 + 2).await;
+        if reads() == reads_before {
+            return;
+        }
+    }
+    panic!("an event without a stream is still read");
+}
+
 #[tokio::test]
 async fn a_sale_to_a_phone_is_on_the_stream_and_has_the_strategy_of_its_event() {
     let sell = async |Json(order): Json<Value>| {
@@ -205,6 +265,21 @@ fn last_event(text: &str, name: &str) -> Option<Value> {
     let (_, rest) = text.rsplit_once(&format!("event: {name}\ndata: "))?;
     let data = rest.lines().next()?;
     serde_json::from_str(data).ok()
+}
+
+/// Returns the stream's first stock from [`counting_inventory`] that is at least `read`.
+async fn first_stock_from(stream: &mut Response, text: &mut String, read: u64) -> u64 {
+    let find = async {
+        loop {
+            let messages = text.split("event: stock\ndata: ").skip(1);
+            let mut reads = messages.filter_map(|rest| rest.split_once('\n')?.0.parse().ok());
+            if let Some(found) = reads.find(|found| *found >= read) {
+                return found;
+            }
+            text.push_str(&next_chunk(stream).await);
+        }
+    };
+    tokio::time::timeout(DEADLINE, find).await.expect("the stock arrives in time")
 }
 
 async fn next_chunk(stream: &mut Response) -> String {

@@ -14,32 +14,24 @@
 //! | `sales` | the sales since the last message; the first message has those that the front door still knows |
 //!
 //! A shared *feed* (`stage/feed.rs`) looks for changes four times per second, and broadcasts them to all
-//! streams. The stock is the exception: each stream polls it separately.
+//! streams. The streams of one event also share its stock (`stage/workers/stock.rs`).
 
 use std::convert::Infallible;
 use std::future::ready;
-use std::sync::Arc;
-use std::time::Duration;
 
-use axum::body::to_bytes;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures::{Stream, StreamExt as _, stream};
 use serde::Deserialize;
-use service_kit::{ApiQuery, Outgoing, Problem};
+use service_kit::{ApiQuery, Problem};
 use ticketing_types::EventId;
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::sleep;
 use utoipa::IntoParams;
 
 use crate::domain::wait::Wait;
-use crate::stage::feed::{self, LastSent, POLL_INTERVAL};
+use crate::stage::feed::{self, LastSent};
 use crate::stage::state::Stage;
-use crate::state::AppState;
-
-const STOCK_TIMEOUT: Duration = Duration::from_secs(2);
-/// The size limit for inventory's response.
-const STOCK_LEN_MAX: usize = 64 * 1024;
 
 /// What to watch.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -91,8 +83,8 @@ pub(super) async fn stream(
         Some((batch, feed))
     });
     let feed_events = stream::iter([initial_batch]).chain(later_batches).flat_map(stream::iter);
-    let stock_events =
-        stream::iter(event_id).flat_map(move |event_id| stock_changes(stage.app.clone(), event_id));
+    let stock = event_id.map(|event_id| stage.stock.watch(&stage.app, event_id));
+    let stock_events = stream::iter(stock).flatten().map(|json| Event::default().event("stock").data(json));
 
     // The stream also ends with the front door; otherwise it would delay the shutdown.
     let end = async move {
@@ -122,38 +114,6 @@ fn merge_until_feed_ends<T>(
     let feed = feed.map(Some).chain(stream::iter([None]));
     let merged = stream::select(feed, stock.map(Some));
     merged.take_while(|item| ready(item.is_some())).filter_map(ready)
-}
-
-/// Polls an event's stock, and yields a message for each change.
-fn stock_changes(state: AppState, event_id: EventId) -> impl Stream<Item = Event> {
-    let request = Arc::new(Outgoing::get(format!("/v1/events/{event_id}")));
-    let mut ticks = interval(POLL_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-
-    stream::unfold((ticks, String::new()), move |(mut ticks, last_sent)| {
-        let state = state.clone();
-        let request = request.clone();
-        async move {
-            ticks.tick().await;
-            let changed = fetch_stock(&state, &request).await.filter(|stock| *stock != last_sent);
-            let event = changed.as_ref().map(|stock| Event::default().event("stock").data(stock));
-            Some((stream::iter(event), (ticks, changed.unwrap_or(last_sent))))
-        }
-    })
-    .flatten()
-}
-
-/// Returns inventory's JSON response, or `None` after any error or timeout.
-async fn fetch_stock(state: &AppState, request: &Outgoing) -> Option<String> {
-    let fetch = async {
-        let response = state.inventory().send_idempotent(request).await.ok()?;
-        if !response.status().is_success() {
-            return None;
-        }
-        let body = to_bytes(response.into_body(), STOCK_LEN_MAX).await.ok()?;
-        String::from_utf8(body.into()).ok()
-    };
-    tokio::time::timeout(STOCK_TIMEOUT, fetch).await.ok()?
 }
 
 #[cfg(test)]

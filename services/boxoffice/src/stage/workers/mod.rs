@@ -4,3 +4,4 @@ pub(crate) mod page_faults;
 pub(crate) mod room;
 pub(crate) mod rounds;
 pub(crate) mod scenes;
+pub(crate) mod stock;
