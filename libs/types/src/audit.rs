@@ -152,6 +152,9 @@ pub struct StoredIds {
     pub event_ids: Vec<String>,
     /// The purchases that must exist, and belong to an event.
     pub purchase_ids: Vec<String>,
+    /// Checkout only: the events whose list of purchases lacks a purchase that has the event in its cart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub incomplete_event_ids: Vec<String>,
     /// Inconsistencies in this service's rows that a single event's audit cannot detect.
     pub conflicts: Vec<String>,
 }

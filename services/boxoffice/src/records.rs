@@ -26,6 +26,15 @@ const RETRY_BUDGET: Duration = Duration::from_secs(3);
 /// After this time, a whole-shop audit skips the remaining events.
 const SHOP_AUDIT_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// Where checkout looks for an event's purchases.
+#[derive(Clone, Copy)]
+pub(crate) enum Search {
+    /// In the carts of all events, to find a purchase that is missing from the event's list.
+    AllCarts,
+    /// Only in the event's list.
+    EventList,
+}
+
 /// Audits the whole shop. Inventory's list is read last, so it has the event of each purchase that the other
 /// lists name.
 pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
@@ -44,13 +53,17 @@ pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
         shop.add_list(name, list);
     }
 
+    // Checkout has compared all carts with its lists. Repeating that for each event would be quadratic.
+    let incomplete_ids = shop.incomplete_event_ids();
     for event_id in shop.event_ids() {
         if Instant::now() >= deadline {
             shop.add_gap(format!("not all events could be audited within {SHOP_AUDIT_TIMEOUT:?}"));
             break;
         }
+        let search =
+            if incomplete_ids.contains(event_id.as_str()) { Search::AllCarts } else { Search::EventList };
         // The only error is an event that does not exist, which the invariant I12 reports.
-        if let Ok((report, records)) = audit(services, &event_id).await {
+        if let Ok((report, records)) = audit(services, &event_id, search).await {
             shop.add_event(report, &records);
         }
     }
@@ -62,26 +75,31 @@ pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
 pub(crate) async fn audit(
     services: &[Upstream; 4],
     event_id: &EventId,
+    search: Search,
 ) -> Result<(AuditReport, Records), Problem> {
     // Take the time first, so that a slow read makes nothing look overdue.
     let now = Utc::now();
-    let mut records = read(services, event_id).await?;
+    let mut records = read(services, event_id, search).await?;
     let report = evaluate(event_id, &records, now);
     if report.verdict != Verdict::Fail {
         return Ok((report, records));
     }
 
     let [checkout, ..] = services;
-    records.merge_second_read(read_purchases(&checkout.peer, event_id).await);
+    records.merge_second_read(read_purchases(&checkout.peer, event_id, search).await);
     Ok((evaluate(event_id, &records, now), records))
 }
 
 /// Reads an event's records. The purchases come first, so that the other records include all effects of the
 /// finished ones. Fails only if the event does not exist, and no purchase proves that it once did.
-pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result<Records, Problem> {
+pub(crate) async fn read(
+    services: &[Upstream; 4],
+    event_id: &EventId,
+    search: Search,
+) -> Result<Records, Problem> {
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
 
-    let checkout_records = read_purchases(checkout, event_id).await;
+    let checkout_records = read_purchases(checkout, event_id, search).await;
     let purchases = || checkout_records.iter().flat_map(|records| &records.purchases);
     let ids: Vec<PaymentId> = purchases().map(|purchase| purchase.id.payment()).collect();
 
@@ -155,8 +173,12 @@ fn concat_batches<T>(first: Option<Vec<T>>, second: Option<Vec<T>>) -> Option<Ve
     Some(first?.into_iter().chain(second?).collect())
 }
 
-async fn read_purchases(checkout: &Peer, event_id: &EventId) -> Option<CheckoutRecords> {
-    ok_or_log(fetch(checkout.get(records_path(event_id))).await)
+async fn read_purchases(checkout: &Peer, event_id: &EventId, search: Search) -> Option<CheckoutRecords> {
+    let query = match search {
+        Search::AllCarts => "",
+        Search::EventList => "?listed_only=true",
+    };
+    ok_or_log(fetch(checkout.get(records_path(event_id) + query)).await)
 }
 
 fn records_path(event_id: &EventId) -> String {

@@ -17,7 +17,7 @@ use utoipa::IntoParams;
 
 use crate::domain::audit::{Statements, is_complete};
 use crate::domain::wait::Wait;
-use crate::records;
+use crate::records::{self, Search};
 use crate::state::AppState;
 
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -108,7 +108,7 @@ pub(super) async fn statements(
     ApiPath(event_id): ApiPath<EventId>,
 ) -> Result<Json<Statements>, Problem> {
     let _permit = acquire_permit(&state).await?;
-    let records = records::read(&state.services, &event_id).await?;
+    let records = records::read(&state.services, &event_id, Search::AllCarts).await?;
     match Statements::from_records(&records) {
         Some(statements) => Ok(Json(statements)),
         None => Err(ProblemKind::InstancesUnavailable
@@ -141,7 +141,7 @@ async fn poll_until_final<R, F: Future<Output = Result<R, Problem>>>(
 /// Audits an event once. The permit is released on return, so a polling client does not block other audits.
 async fn audit_event(state: &AppState, event_id: &EventId) -> Result<AuditReport, Problem> {
     let _permit = acquire_permit(state).await?;
-    let (mut report, _) = records::audit(&state.services, event_id).await?;
+    let (mut report, _) = records::audit(&state.services, event_id, Search::AllCarts).await?;
     for invariant in report.invariants.values_mut() {
         // This report is public, and a purchase's id is enough to cancel it.
         invariant.detail = shorten_uuids(&invariant.detail);

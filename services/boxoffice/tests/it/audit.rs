@@ -397,3 +397,27 @@ async fn an_event_that_inventory_has_lost_fails() {
         "checkout has held seats for p-1, but inventory has no such event"
     );
 }
+
+#[tokio::test]
+async fn the_audit_of_the_shop_searches_all_carts_only_for_an_event_whose_list_is_incomplete() {
+    let ids = json!({
+        "event_ids": ["ball", "fair", "gala"],
+        "purchase_ids": [],
+        "incomplete_event_ids": ["fair"],
+        "conflicts": []
+    });
+    let checkout = Stub::start(
+        Router::new()
+            .route("/v1/audit-ids", get(async move || Json(ids)))
+            .route("/v1/audit-records/{id}", get(async || Json(json!({"purchases": []})))),
+    );
+    let no_ids = json!({"event_ids": [], "purchase_ids": [], "conflicts": []});
+    let others = Stub::start(Router::new().route("/v1/audit-ids", get(async move || Json(no_ids))));
+    let door = start_front_door(&others, &checkout, &others, others.url()).await;
+
+    assert_eq!(door.get_json("/v1/audit").await["events"], 3);
+    let requests = checkout.requests();
+    let reads: Vec<_> =
+        requests.iter().filter_map(|request| request.line.strip_prefix("GET /v1/audit-records/")).collect();
+    assert_eq!(reads, ["ball?listed_only=true", "fair", "gala?listed_only=true"]);
+}

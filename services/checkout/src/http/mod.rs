@@ -1,5 +1,6 @@
 //! Checkout's HTTP routes.
 
+mod audit;
 mod counts;
 #[cfg(test)]
 mod documented;
@@ -33,8 +34,8 @@ pub(crate) fn routes() -> OpenApiRouter<Checkout> {
         .routes(routes!(purchases::buy, purchases::list))
         .routes(routes!(purchases::get))
         .routes(routes!(purchases::cancel))
-        .routes(routes!(purchases::records))
-        .routes(routes!(purchases::audit_ids))
+        .routes(routes!(audit::records))
+        .routes(routes!(audit::audit_ids))
         .routes(routes!(counts::pending))
         .routes(routes!(counts::repeated))
         .routes(routes!(counts::terms))

@@ -1,4 +1,4 @@
-//! The purchase handlers: buy, list, get and cancel, and the audit's records.
+//! The purchase handlers: buy, list, get and cancel.
 //!
 //! `order.rs` parses a new purchase's body, and `response.rs` builds its response.
 
@@ -8,11 +8,10 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::value::RawValue;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
-use ticketing_types::audit::StoredIds;
-use ticketing_types::checkout::{BuyTickets, CheckoutRecords, PurchaseList, PurchaseStatus, PurchaseView};
+use ticketing_types::checkout::{BuyTickets, PurchaseList, PurchaseStatus, PurchaseView};
 use ticketing_types::header::{FAULT, IGNORED_INPUT};
 use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
-use ticketing_types::{Buyer, CallContext, EventId, IdempotencyKey, PurchaseId};
+use ticketing_types::{Buyer, CallContext, IdempotencyKey, PurchaseId};
 use tracing::Span;
 
 use super::response::{self, RETRY_AFTER};
@@ -165,25 +164,4 @@ fn in_progress(view: PurchaseView) -> Response {
     let retry_after = HeaderValue::from(RETRY_AFTER.as_secs());
     let headers = [(header::LOCATION, response::location(&view.id)), (header::RETRY_AFTER, retry_after)];
     (StatusCode::ACCEPTED, headers, Json(view)).into_response()
-}
-
-/// Get an event's purchase records for the audit.
-#[utoipa::path(
-    get, path = "/v1/audit-records/{event_id}", tag = "audit",
-    params(("event_id" = EventId, Path, description = "The event")),
-    responses((status = 200, body = CheckoutRecords))
-)]
-pub(super) async fn records(
-    State(checkout): State<Checkout>,
-    ApiPath(event_id): ApiPath<EventId>,
-) -> Result<Json<CheckoutRecords>, Problem> {
-    let records = checkout.store.records(&event_id).await.map_err(CheckoutError::Database)?;
-    Ok(Json(records))
-}
-
-/// List the purchases that got seats, and their events, for the whole-shop audit.
-#[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
-pub(super) async fn audit_ids(State(checkout): State<Checkout>) -> Result<Json<StoredIds>, Problem> {
-    let ids = checkout.store.stored_ids().await.map_err(CheckoutError::Database)?;
-    Ok(Json(ids))
 }

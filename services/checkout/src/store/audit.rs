@@ -1,29 +1,21 @@
-//! Reads an event's purchases for the audit, and checks each row's internal consistency.
-//!
-//! A row stores its purchase's outcome three times: in the saga, in the query columns, and in the stored
-//! response. The buyer sees the first and the last, and the audit uses the columns, so all three must agree.
+//! Reads an event's purchases for the audit. `audit/row.rs` checks each row's internal consistency.
+
+mod row;
 
 use std::collections::VecDeque;
 
-use chrono::{DateTime, Utc};
 use futures::TryStreamExt as _;
 use futures::stream::TryChunksError;
-use serde::Deserialize;
-use service_db::{Checked, Engine, with_reader, with_snapshot};
-use sqlx::FromRow;
+use service_db::{Engine, with_snapshot};
+use ticketing_types::EventId;
 use ticketing_types::audit::StoredIds;
-use ticketing_types::checkout::{
-    CheckoutRecords, PurchaseDetails, PurchaseRecord, PurchaseStatus, PurchaseView,
-};
-use ticketing_types::inventory::Ticket;
-use ticketing_types::{Buyer, Currency, EventId, Line, Money, ProblemKind, PurchaseId, TicketId};
+use ticketing_types::checkout::CheckoutRecords;
 use tokio::task::{JoinHandle, spawn_blocking};
 
+use self::row::decode;
 use super::Store;
-use crate::domain::purchase::Purchase;
-use crate::domain::saga::State;
 
-/// Selects a [`Row`] for the purchase `p`. `$2` is the newline between buyer and key in a `fence` name.
+/// Selects a [`row::Row`] for the purchase `p`. `$2` is the newline between buyer and key in a `fence` name.
 macro_rules! select_row {
     ($first_columns:literal, $($from:literal),+) => {
         concat!(
@@ -62,6 +54,31 @@ const UNLISTED_ON_POSTGRES: &str =
 const UNLISTED_ON_SQLITE: &str =
     select_unlisted!(r#"instr(replace(p.items, ' ', ''), ':"' || $1 || '"') > 0"#);
 
+/// Selects the events that have such an unlisted purchase, in one scan for all events. `$carts` has a row for
+/// each purchase and event in its cart.
+macro_rules! select_incomplete_events {
+    ($carts:literal) => {
+        concat!(
+            "select distinct c.event_id from (",
+            $carts,
+            ") as c where c.event_id is not null and (select 1 from purchase_of_event e \
+             where e.event_id = c.event_id and e.purchase_id = c.purchase_id) is null"
+        )
+    };
+}
+const INCOMPLETE_EVENTS_ON_POSTGRES: &str = select_incomplete_events!(
+    "select purchase_id, jsonb_path_query(items, '$[*].event_id') #>> '{}' as event_id from purchase"
+);
+/// Takes every string of a cart as an event, like [`UNLISTED_ON_SQLITE`].
+const INCOMPLETE_EVENTS_ON_SQLITE: &str = select_incomplete_events!(
+    "select p.purchase_id, j.atom as event_id
+     from purchase p, json_tree(case when json_valid(p.items) then p.items end) j where j.type = 'text'"
+);
+/// Reports the carts whose events are unknown because they are not JSON. PostgreSQL cannot store them.
+const DAMAGED_CARTS_ON_SQLITE: &str = "
+    select purchase_id || ' has no valid items in the table purchase' from purchase
+    where not json_valid(items)";
+
 /// Selects the purchases that have a price, which they get when inventory holds their seats. Others may name
 /// events that never existed. In case a damaged row has lost its price, a stored 201 or a saga with tickets
 /// also counts.
@@ -78,61 +95,45 @@ const CHUNK_ROWS: usize = 64;
 /// Chunks that are decoded while the next one is fetched.
 const CHUNKS_IN_FLIGHT: usize = 2;
 
-/// The HTTP status of a sale's stored response.
-const SALE_STATUS: i64 = 201;
-
-/// A purchase, with the columns that only the audit reads.
-#[derive(sqlx::FromRow)]
-struct Row {
-    // `Purchase` does not validate these two columns, and the front door cannot parse invalid values.
-    #[sqlx(try_from = "String")]
-    purchase_id: PurchaseId,
-    #[sqlx(try_from = "String")]
-    buyer: Buyer,
-    #[sqlx(flatten)]
-    purchase: Purchase,
-    status: PurchaseStatus,
-    reason: Option<String>,
-    amount_minor: Option<i64>,
-    currency: Option<Currency>,
-    changed_at: Option<DateTime<Utc>>,
-    /// The purchase that owns this buyer's idempotency key, according to the table `fence`.
-    key_owner: Option<String>,
-    /// Whether the table `purchase_of_event` lists the purchase for the audited event.
-    is_listed: bool,
-}
-
-#[derive(Deserialize)]
-struct StoredRejection {
-    r#type: String,
-    status: i64,
-    purchase_id: PurchaseId,
+/// Which of an event's purchases to read.
+#[derive(Debug, Clone, Copy)]
+pub enum Selection {
+    /// All whose cart contains the event. This scans the carts of all events.
+    All,
+    /// Those that the table `purchase_of_event` lists. In a correct database, these are all.
+    Listed,
 }
 
 impl Store {
-    /// Returns the purchases that got seats, and their events.
-    pub(crate) async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
-        let fetch_ids = |sql: &'static str| async move {
-            with_reader!(self.db, c => sqlx::query_scalar(sql).fetch_all(c).await)
+    /// Returns the purchases that got seats, their events, and the events that need [`Selection::All`].
+    pub async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
+        let fetch_strings = |sql: &'static str| async move {
+            with_snapshot!(self.db, c => sqlx::query_scalar(sql).fetch_all(c).await)
+        };
+        let (incomplete_events, conflicts) = match self.db.engine() {
+            Engine::Sqlite => (INCOMPLETE_EVENTS_ON_SQLITE, fetch_strings(DAMAGED_CARTS_ON_SQLITE).await?),
+            Engine::Postgres => (INCOMPLETE_EVENTS_ON_POSTGRES, Vec::new()),
         };
         Ok(StoredIds {
-            purchase_ids: fetch_ids(PURCHASES_WITH_SEATS).await?,
-            event_ids: fetch_ids(EVENTS_WITH_SEATS).await?,
-            conflicts: Vec::new(),
+            purchase_ids: fetch_strings(PURCHASES_WITH_SEATS).await?,
+            event_ids: fetch_strings(EVENTS_WITH_SEATS).await?,
+            incomplete_event_ids: fetch_strings(incomplete_events).await?,
+            conflicts,
         })
     }
 
-    /// Returns every purchase whose cart contains the event, the oldest first.
-    pub async fn records(&self, event_id: &EventId) -> sqlx::Result<CheckoutRecords> {
+    /// Returns an event's purchases, the oldest first.
+    pub async fn records(&self, event_id: &EventId, selection: Selection) -> sqlx::Result<CheckoutRecords> {
         let mut decoding = VecDeque::new();
         let mut records = CheckoutRecords { purchases: Vec::new(), conflicts: Vec::new() };
-        let unlisted = match self.db.engine() {
-            Engine::Sqlite => UNLISTED_ON_SQLITE,
-            Engine::Postgres => UNLISTED_ON_POSTGRES,
+        let statements: &[&'static str] = match (selection, self.db.engine()) {
+            (Selection::All, Engine::Sqlite) => &[LISTED, UNLISTED_ON_SQLITE],
+            (Selection::All, Engine::Postgres) => &[LISTED, UNLISTED_ON_POSTGRES],
+            (Selection::Listed, _) => &[LISTED],
         };
 
         with_snapshot!(self.db, c => {
-            for sql in [LISTED, unlisted] {
+            for &sql in statements {
                 let mut chunks =
                     sqlx::query(sql).bind(event_id).bind("\n").fetch(&mut *c).try_chunks(CHUNK_ROWS);
                 while let Some(rows) = chunks.try_next().await.map_err(|TryChunksError(_, error)| error)? {
@@ -165,144 +166,4 @@ async fn collect_decoded(
         records.conflicts.extend(chunk.conflicts);
     }
     Ok(())
-}
-
-/// Converts a chunk of rows into records. Reports unreadable and inconsistent rows as conflicts.
-fn decode<R: sqlx::Row>(rows: &[R], event_id: &EventId) -> sqlx::Result<CheckoutRecords>
-where
-    Checked<Row>: for<'r> FromRow<'r, R>,
-{
-    let mut purchases = Vec::with_capacity(rows.len());
-    let mut conflicts = Vec::new();
-    for row in rows {
-        let Some(row) = Checked::<Row>::from_row(row)?.or_note("purchase", &mut conflicts) else { continue };
-        if let Some(conflict) = row.conflict(event_id) {
-            conflicts.push(format!("the purchase {} {conflict}", row.purchase_id));
-        }
-        purchases.push(row.into_record(event_id));
-    }
-    Ok(CheckoutRecords { purchases, conflicts })
-}
-
-/// Returns the fields of a ticket that a cancellation does not change.
-fn ticket_identity(ticket: &Ticket) -> (&TicketId, &EventId) {
-    (&ticket.id, &ticket.event_id)
-}
-
-impl Row {
-    /// Describes the row's first inconsistency, as the rest of a sentence about the purchase.
-    fn conflict(&self, event_id: &EventId) -> Option<&'static str> {
-        let Purchase { order, saga, .. } = &self.purchase;
-        let status = if saga.is_over() { saga.status() } else { PurchaseStatus::Pending };
-        let amount = saga.amount();
-        let is_in_cart =
-            |event_id: &EventId| order.items.lines().iter().any(|line| line.event_id == *event_id);
-        let was_bought = |ticket: &Ticket| status != PurchaseStatus::Rejected && is_in_cart(&ticket.event_id);
-
-        if !self.is_listed {
-            Some("has this event in its cart, but the table purchase_of_event does not list it")
-        } else if !is_in_cart(event_id) {
-            Some("is listed for this event, but its cart does not have it")
-        } else if !order.matches_fingerprint() {
-            Some("has a fingerprint that does not match its buyer, cart and card")
-        } else if self.status != status || saga.state() == State::Busy {
-            Some("has one status in its row, and another in its saga")
-        } else if !saga.tickets().iter().all(was_bought) {
-            Some("has a ticket that it has not bought")
-        } else if status == PurchaseStatus::Pending {
-            // Before version 0.6, a driver that gave up saved only the saga.
-            None
-        } else if self.reason.as_ref() != saga.rejection().map(|rejection| &rejection.slug) {
-            Some("has one reason in its row, and another in its saga")
-        } else if self.amount_minor != amount.map(Money::amount_minor)
-            || self.currency != amount.map(Money::currency)
-        {
-            Some("has one price in its row, and another in its saga")
-        } else if self.purchase.cancel_requested && status != PurchaseStatus::Completed {
-            Some("has ended, but its row still asks to cancel it")
-        } else if !self.matches_stored_response() {
-            Some("has an outcome that contradicts its stored response")
-        } else {
-            None
-        }
-    }
-
-    /// Whether a finished purchase's stored response agrees with the rest of its row.
-    fn matches_stored_response(&self) -> bool {
-        let body = self.purchase.answer_body.as_deref().unwrap_or_default();
-        let has_sale_status = self.purchase.answer_status == Some(SALE_STATUS);
-        match self.status {
-            PurchaseStatus::Completed => has_sale_status && self.matches_sale(body),
-            PurchaseStatus::Rejected => self.matches_rejection(body),
-            // A cancelled purchase usually keeps its sale's response.
-            _ if has_sale_status => self.matches_sale(body),
-            _ => self.matches_rejection(body),
-        }
-    }
-
-    fn matches_rejection(&self, body: &str) -> bool {
-        let Ok(rejection) = serde_json::from_str::<StoredRejection>(body) else { return false };
-        let expected_slug = match self.reason.as_deref() {
-            Some(reason) if self.status == PurchaseStatus::Rejected => reason,
-            _ => ProblemKind::PurchaseCancelled.slug(),
-        };
-        // A reason that is not shown to buyers appears as `purchase-refused`.
-        let slug = rejection.r#type.strip_prefix("/problems/");
-        let slug_matches = slug == Some(expected_slug) || slug == Some(ProblemKind::PurchaseRefused.slug());
-
-        slug_matches
-            && Some(rejection.status) == self.purchase.answer_status
-            && rejection.purchase_id == self.purchase.id
-    }
-
-    fn matches_sale(&self, body: &str) -> bool {
-        let Ok(sale) = serde_json::from_str::<PurchaseView>(body) else { return false };
-        let Purchase { id, order, terms, saga, .. } = &self.purchase;
-        let tickets_match =
-            sale.tickets.iter().map(ticket_identity).eq(saga.tickets().iter().map(ticket_identity));
-        let tickets_are_valid = sale.tickets.iter().all(|ticket| !ticket.invalid);
-        let is_cancelled = self.status == PurchaseStatus::Cancelled || self.purchase.cancel_requested;
-        // Responses from version 0.1 have no charge strategy.
-        let strategy_matches = sale.charge_strategy.is_none_or(|strategy| strategy == terms.charge_strategy);
-
-        sale.id == *id
-            && sale.status == PurchaseStatus::Completed
-            && sale.buyer == order.buyer
-            && sale.items == order.items
-            && sale.amount == saga.amount()
-            && tickets_match
-            && (tickets_are_valid || is_cancelled)
-            && strategy_matches
-    }
-
-    fn into_record(self, event_id: &EventId) -> PurchaseRecord {
-        let Purchase { order, terms, saga, created_at, .. } = self.purchase;
-        let seats = |line: &Line| i64::from(line.quantity.get());
-        let lines = order.items.lines().iter();
-        let tickets = saga.tickets().iter().filter(|ticket| ticket.event_id == *event_id);
-        let mut ticket_ids: Vec<_> = tickets.map(|ticket| ticket.id.as_str().to_owned()).collect();
-        ticket_ids.sort_unstable();
-
-        PurchaseRecord {
-            id: self.purchase_id,
-            buyer: self.buyer,
-            idempotency_key: order.idempotency_key,
-            status: self.status,
-            reason: self.reason,
-            amount_minor: self.amount_minor,
-            quantity: lines.clone().filter(|line| line.event_id == *event_id).map(seats).sum(),
-            quantity_all: lines.map(seats).sum(),
-            strategy: terms.strategy,
-            payment_key: terms.payment_key,
-            created_at,
-            updated_at: self.changed_at.unwrap_or(created_at),
-            details: PurchaseDetails {
-                card: order.card,
-                currency: self.currency,
-                charge_strategy: terms.charge_strategy,
-                ticket_ids,
-                key_owner: self.key_owner,
-            },
-        }
-    }
 }

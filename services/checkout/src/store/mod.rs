@@ -19,6 +19,7 @@ use service_db::{Batch, Db, Migrations, NewRow, UniqueIndex, Value, is_outcome_u
 use ticketing_types::PurchaseId;
 
 use crate::domain::purchase::{Order, Purchase, Terms, now};
+pub use audit::Selection;
 pub(crate) use keys::Batching;
 use keys::KeyReader;
 pub use progress::PurchaseWrite;

@@ -6,6 +6,7 @@
 
 mod admission;
 mod announced_ids;
+mod audit;
 mod bad_input;
 mod buying;
 mod cancelling;

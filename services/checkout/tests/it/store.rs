@@ -9,7 +9,7 @@ use checkout::domain::purchase::{Order, Purchase, Terms, now};
 use checkout::domain::rejection::Rejection;
 use checkout::domain::saga::Outcome;
 use checkout::store::PurchaseWrite::{Done, Rejected};
-use checkout::store::{Driving, Store};
+use checkout::store::{Driving, Selection, Store};
 use futures::future::join_all;
 use service_db::with_writer;
 use testkit::{
@@ -94,7 +94,7 @@ for_each_engine! {
 
         assert!(store.insert(&purchase("ann", "k", Strategy::Raft)).await.unwrap());
         let event_id = &ended.order.items.lines()[0].event_id;
-        assert_eq!(store.records(event_id).await.unwrap().purchases.len(), 1);
+        assert_eq!(store.records(event_id, Selection::All).await.unwrap().purchases.len(), 1);
     }
 
     async fn a_replaced_driver_cannot_write(db: TestDb) {

@@ -27,10 +27,10 @@ impl Store {
             with_reader!(self.db, c => sqlx::query_scalar(sql).fetch_all(c).await)
         };
         Ok(StoredIds {
-            event_ids: Vec::new(),
             // A payment has the same id as its purchase.
             purchase_ids: fetch_strings(SELECT_REFERENCES).await?,
             conflicts: fetch_strings(SELECT_DUPLICATE_IDS).await?,
+            ..StoredIds::default()
         })
     }
 

@@ -88,8 +88,8 @@ impl Store {
         };
         Ok(StoredIds {
             event_ids: fetch_strings(EVENT_IDS).await?,
-            purchase_ids: Vec::new(),
             conflicts: fetch_strings(SHOP_WIDE_CONFLICTS).await?,
+            ..StoredIds::default()
         })
     }
 

@@ -43,6 +43,11 @@ impl ShopAudit {
         ids.filter_map(|id| EventId::parse(id).ok()).collect()
     }
 
+    /// Returns the events whose list of purchases in checkout lacks a purchase.
+    pub(crate) fn incomplete_event_ids(&self) -> HashSet<String> {
+        self.id_lists.iter().flat_map(|(_, list)| &list.incomplete_event_ids).cloned().collect()
+    }
+
     /// Adds an event's report, and the records that it is based on.
     pub(crate) fn add_event(&mut self, report: AuditReport, records: &Records) {
         match &records.checkout {

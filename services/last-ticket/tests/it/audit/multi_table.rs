@@ -116,6 +116,11 @@ async fn findings_say_what_is_wrong(shop: &QuietShop<'_>) {
             "there are 3 tickets, but finished purchases have 5",
         ),
         (
+            delete_statements(id, &[INDEX]),
+            Scope::Shop,
+            "ID has this event in its cart, but the table purchase_of_event does not list it",
+        ),
+        (
             delete_statements(id, &[PURCHASE, HOLD, ENTRIES]),
             Scope::Shop,
             "billing has records of ID, but no event has such a purchase",

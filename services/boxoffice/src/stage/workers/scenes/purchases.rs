@@ -119,7 +119,7 @@ impl Purchases {
 
         if scene.needs_audit() {
             scene.statements = None;
-            let read_records = records::read(&state.services, &scene.event_id);
+            let read_records = records::read(&state.services, &scene.event_id, records::Search::AllCarts);
             if let Ok(Ok(records)) = tokio::time::timeout(CALL_TIMEOUT, read_records).await {
                 scene.statements = Statements::from_records(&records).map(|all| all.statements);
                 scene.record_audit(&evaluate(&scene.event_id, &records, Utc::now()));
