@@ -39,6 +39,7 @@ mod public_url;
 mod records;
 mod stage;
 mod state;
+mod statements;
 mod upstream;
 mod workers;
 

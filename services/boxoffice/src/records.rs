@@ -101,12 +101,12 @@ pub(crate) async fn read(
 
     let checkout_records = read_purchases(checkout, event_id, search).await;
     let purchases = || checkout_records.iter().flat_map(|records| &records.purchases);
-    let ids: Vec<PaymentId> = purchases().map(|purchase| purchase.id.payment()).collect();
+    let ids: Vec<&str> = purchases().map(|purchase| purchase.id.as_str()).collect();
 
-    let (inventory_result, mut payment_batches, mut ledger_batches) = tokio::join!(
+    let (inventory_result, payments, ledger) = tokio::join!(
         fetch::<InventoryRecords>(inventory.get(records_path(event_id))),
-        look_up(&ids, payment_lookup(billing)),
-        look_up(&ids, ledger_lookup(gateway)),
+        read_payments(billing, &ids),
+        read_ledger(gateway, &ids),
     );
     let inventory_records = match inventory_result {
         // Match the error's kind, because a proxy's 404 says nothing about the event.
@@ -128,49 +128,33 @@ pub(crate) async fn read(
     };
 
     // A hold without a purchase may also have a payment, under the same id.
+    let mut payments = ok_or_log(payments);
+    let mut ledger = ok_or_log(ledger);
     let extra_ids = holds_without_purchase(inventory_records.as_ref(), &ids);
     if !extra_ids.is_empty() {
-        let (extra_payments, extra_ledger) = tokio::join!(
-            look_up(&extra_ids, payment_lookup(billing)),
-            look_up(&extra_ids, ledger_lookup(gateway))
-        );
-        payment_batches = concat_batches(payment_batches, extra_payments);
-        ledger_batches = concat_batches(ledger_batches, extra_ledger);
+        let (extra_payments, extra_ledger) =
+            tokio::join!(read_payments(billing, &extra_ids), read_ledger(gateway, &extra_ids));
+        payments = payments.zip(ok_or_log(extra_payments)).map(|(all, extra)| merge_payments(all, extra));
+        ledger = ledger.zip(ok_or_log(extra_ledger)).map(|(all, extra)| merge_ledgers(all, extra));
     }
 
     Ok(Records {
         inventory: inventory_records,
         checkout: checkout_records,
-        billing: payment_batches.map(merge_payments),
-        gateway: ledger_batches.map(merge_ledgers),
+        billing: payments,
+        gateway: ledger,
         is_event_missing: false,
     })
 }
 
 /// Returns the ids of the holds (seat reservations) that are not among `purchase_ids`.
-fn holds_without_purchase(
-    inventory: Option<&InventoryRecords>,
-    purchase_ids: &[PaymentId],
-) -> Vec<PaymentId> {
+fn holds_without_purchase<'a>(
+    inventory: Option<&'a InventoryRecords>,
+    purchase_ids: &[&str],
+) -> Vec<&'a str> {
     let Some(inventory) = inventory else { return Vec::new() };
-    let purchase_ids: HashSet<&str> = purchase_ids.iter().map(PaymentId::as_str).collect();
-    let hold_ids = inventory.holds.iter().map(|hold| hold.id.as_str());
-    hold_ids.filter(|id| !purchase_ids.contains(id)).filter_map(|id| PaymentId::parse(id).ok()).collect()
-}
-
-/// Returns a function that builds billing's call for one batch of ids.
-fn payment_lookup<'p>(billing: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
-    |payment_ids| billing.post("/v1/audit-records").json(&PaymentIds { payment_ids })
-}
-
-/// Returns a function that builds the payment gateway's call for one batch of ids.
-fn ledger_lookup<'p>(gateway: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
-    |references| gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references })
-}
-
-/// Concatenates the results of two lookups, if both succeeded.
-fn concat_batches<T>(first: Option<Vec<T>>, second: Option<Vec<T>>) -> Option<Vec<T>> {
-    Some(first?.into_iter().chain(second?).collect())
+    let purchase_ids: HashSet<&str> = purchase_ids.iter().copied().collect();
+    inventory.holds.iter().map(|hold| hold.id.as_str()).filter(|id| !purchase_ids.contains(id)).collect()
 }
 
 async fn read_purchases(checkout: &Peer, event_id: &EventId, search: Search) -> Option<CheckoutRecords> {
@@ -181,44 +165,50 @@ async fn read_purchases(checkout: &Peer, event_id: &EventId, search: Search) -> 
     ok_or_log(fetch(checkout.get(records_path(event_id) + query)).await)
 }
 
-fn records_path(event_id: &EventId) -> String {
+pub(crate) fn records_path(event_id: &EventId) -> String {
     format!("/v1/audit-records/{event_id}")
 }
 
-fn merge_payments(batches: Vec<BillingRecords>) -> BillingRecords {
-    let mut merged = BillingRecords { payments: Vec::new(), conflicts: Vec::new() };
-    for batch in batches {
-        merged.payments.extend(batch.payments);
-        merged.conflicts.extend(batch.conflicts);
+async fn read_payments(billing: &Peer, ids: &[&str]) -> Result<BillingRecords, CallError> {
+    let mut all = BillingRecords { payments: Vec::new(), conflicts: Vec::new() };
+    for payment_ids in batches(ids) {
+        let call = billing.post("/v1/audit-records").json(&PaymentIds { payment_ids });
+        all = merge_payments(all, fetch(call).await?);
     }
-    merged
+    Ok(all)
 }
 
-fn merge_ledgers(batches: Vec<Ledger>) -> Ledger {
-    let mut merged = Ledger { totals: Vec::new(), conflicts: Vec::new() };
-    for batch in batches {
-        merged.totals.extend(batch.totals);
-        merged.conflicts.extend(batch.conflicts);
+pub(crate) async fn read_ledger(gateway: &Peer, ids: &[&str]) -> Result<Ledger, CallError> {
+    let mut all = Ledger { totals: Vec::new(), conflicts: Vec::new() };
+    for references in batches(ids) {
+        let call = gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references });
+        all = merge_ledgers(all, fetch(call).await?);
     }
-    merged
+    Ok(all)
 }
 
-/// Looks up the ids in batches. Makes one call even without ids, to find out whether the service can be read.
-async fn look_up<'p, T: DeserializeOwned>(
-    ids: &[PaymentId],
-    build_call: impl Fn(Vec<PaymentId>) -> Call<'p>,
-) -> Option<Vec<T>> {
-    let mut batches = Vec::new();
-    for start in (0..ids.len().max(1)).step_by(LOOKUP_BATCH_SIZE) {
-        let batch_ids = ids[start..].iter().take(LOOKUP_BATCH_SIZE).cloned().collect();
-        let result = fetch(build_call(batch_ids)).await;
-        batches.push(ok_or_log(result)?);
-    }
-    Some(batches)
+fn merge_payments(mut all: BillingRecords, more: BillingRecords) -> BillingRecords {
+    all.payments.extend(more.payments);
+    all.conflicts.extend(more.conflicts);
+    all
+}
+
+fn merge_ledgers(mut all: Ledger, more: Ledger) -> Ledger {
+    all.totals.extend(more.totals);
+    all.conflicts.extend(more.conflicts);
+    all
+}
+
+/// Splits the ids of purchases or holds into lookups of their payments. There is one even without ids, to
+/// find out whether the service can be read.
+fn batches(ids: &[&str]) -> impl Iterator<Item = Vec<PaymentId>> {
+    (0..ids.len().max(1)).step_by(LOOKUP_BATCH_SIZE).map(move |start| {
+        ids[start..].iter().take(LOOKUP_BATCH_SIZE).filter_map(|id| PaymentId::parse(*id).ok()).collect()
+    })
 }
 
 /// Sends a call with retries, and returns the response's body.
-async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
+pub(crate) async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
     call.response_len_max(RECORDS_LEN_MAX).retry_for(RETRY_BUDGET).await.map(|response| response.body)
 }
 

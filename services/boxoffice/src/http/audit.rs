@@ -98,7 +98,7 @@ pub(super) async fn show_shop(
     get, path = "/v1/audit/{event_id}/statements", tag = "audit", operation_id = "list_statements",
     params(("event_id" = EventId, Path, example = "example-gala")),
     responses(
-        (status = 200, body = Statements, description = "The first 100 buyers whose card was charged"),
+        (status = 200, body = Statements, description = "The 100 earliest buyers whose card was charged"),
         (status = 404, description = "`event-not-found`"),
         (status = 503, description = "`too-many-audits`, `instances-unavailable`"),
     )
@@ -108,14 +108,7 @@ pub(super) async fn statements(
     ApiPath(event_id): ApiPath<EventId>,
 ) -> Result<Json<Statements>, Problem> {
     let _permit = acquire_permit(&state).await?;
-    let records = records::read(&state.services, &event_id, Search::AllCarts).await?;
-    match Statements::from_records(&records) {
-        Some(statements) => Ok(Json(statements)),
-        None => Err(ProblemKind::InstancesUnavailable
-            .problem()
-            .retry_after(Duration::from_secs(1))
-            .detail("the records of a service could not be read")),
-    }
+    crate::statements::read(&state.services, &event_id).await.map(Json)
 }
 
 /// Repeats an audit until its report is final, `wait` has elapsed, or the front door shuts down.

@@ -14,7 +14,7 @@ use crate::stub::{FrontDoor, Stub, config, unreachable_url};
 
 const TIMESTAMP: &str = "2026-11-30T12:00:00Z";
 
-fn price() -> Value {
+pub(crate) fn price() -> Value {
     json!({"amount_minor": 5000, "currency": "EUR"})
 }
 
@@ -29,7 +29,7 @@ fn purchase_details() -> Value {
 }
 
 /// The one purchase that the stubs agree about.
-fn purchase(status: &str) -> Value {
+pub(crate) fn purchase(status: &str) -> Value {
     let now = chrono::Utc::now();
     json!({
         "id": "p-1",

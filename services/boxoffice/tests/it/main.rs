@@ -8,5 +8,6 @@ mod problems;
 mod room;
 mod rounds;
 mod routing;
+mod statements;
 mod stub;
 mod topology_and_stream;

@@ -16,6 +16,8 @@ use crate::store::Selection;
 pub(super) struct RecordsQuery {
     /// Trust the event's list of purchases, instead of also searching the carts of all events.
     listed_only: Option<bool>,
+    /// Return only the purchases of the buyers who made this many oldest purchases, ignoring sold-out ones.
+    first: Option<u32>,
 }
 
 /// Get an event's purchase records for the audit.
@@ -30,7 +32,8 @@ pub(super) async fn records(
     ApiQuery(query): ApiQuery<RecordsQuery>,
 ) -> Result<Json<CheckoutRecords>, Problem> {
     let selection = match query {
-        RecordsQuery { listed_only: Some(true) } => Selection::Listed,
+        RecordsQuery { first: Some(purchases), .. } => Selection::OfFirstBuyers(purchases),
+        RecordsQuery { listed_only: Some(true), .. } => Selection::Listed,
         _ => Selection::All,
     };
     let records = checkout.store.records(&event_id, selection).await.map_err(CheckoutError::Database)?;

@@ -34,6 +34,21 @@ const LISTED: &str = select_row!(
     "from purchase_of_event e left join purchase p on p.purchase_id = e.purchase_id where e.event_id = $1"
 );
 
+/// The purchases of the buyers who made the event's first `$3` purchases; ids are ordered by time. Sold-out
+/// purchases do not count: they never reach billing, and a rush leaves thousands of them.
+const OF_FIRST_BUYERS: &str = select_row!(
+    "p.purchase_id, true as is_listed",
+    "from purchase p
+     where p.buyer in (
+         select buyer from (
+             select e.purchase_id, (select q.buyer from purchase q where q.purchase_id = e.purchase_id
+                                    and q.reason is distinct from 'sold-out') as buyer
+             from purchase_of_event e where e.event_id = $1) as listed
+         where buyer is not null order by purchase_id limit $3)
+       and p.reason is distinct from 'sold-out'
+       and (select 1 from purchase_of_event e where e.event_id = $1 and e.purchase_id = p.purchase_id) is not null"
+);
+
 /// Selects purchases whose cart has the event, but which `purchase_of_event` does not list. This scans all
 /// carts. It avoids `not exists`, because with stale statistics PostgreSQL could scan the whole list for each
 /// purchase.
@@ -102,6 +117,8 @@ pub enum Selection {
     All,
     /// Those that the table `purchase_of_event` lists. In a correct database, these are all.
     Listed,
+    /// The listed purchases of the buyers who made this many oldest purchases. Ignores sold-out purchases.
+    OfFirstBuyers(u32),
 }
 
 impl Store {
@@ -130,12 +147,16 @@ impl Store {
             (Selection::All, Engine::Sqlite) => &[LISTED, UNLISTED_ON_SQLITE],
             (Selection::All, Engine::Postgres) => &[LISTED, UNLISTED_ON_POSTGRES],
             (Selection::Listed, _) => &[LISTED],
+            (Selection::OfFirstBuyers(_), _) => &[OF_FIRST_BUYERS],
         };
 
         with_snapshot!(self.db, c => {
             for &sql in statements {
-                let mut chunks =
-                    sqlx::query(sql).bind(event_id).bind("\n").fetch(&mut *c).try_chunks(CHUNK_ROWS);
+                let mut query = sqlx::query(sql).bind(event_id).bind("\n");
+                if let Selection::OfFirstBuyers(purchases) = selection {
+                    query = query.bind(i64::from(purchases));
+                }
+                let mut chunks = query.fetch(&mut *c).try_chunks(CHUNK_ROWS);
                 while let Some(rows) = chunks.try_next().await.map_err(|TryChunksError(_, error)| error)? {
                     // Decode on the blocking pool, so that the audit does not delay purchases.
                     let event_id = event_id.clone();
@@ -166,4 +187,23 @@ async fn collect_decoded(
         records.conflicts.extend(chunk.conflicts);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use service_db::{Db, with_reader};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn sqlite_finds_the_first_buyers_without_a_scan_or_a_sort() {
+        let test_db = testkit::sqlite();
+        let db = Db::connect(test_db.url(), crate::store::MIGRATIONS).await.expect("a database");
+        let explain = sqlx::AssertSqlSafe(format!("explain query plan {OF_FIRST_BUYERS}"));
+        let plan: Vec<(i64, i64, i64, String)> =
+            with_reader!(db, c => sqlx::query_as(explain).fetch_all(c).await).expect("a plan");
+
+        let reads_all_rows = |step: &str| step.starts_with("SCAN") || step.contains("TEMP B-TREE");
+        assert!(!plan.iter().any(|(_id, _parent, _unused, step)| reads_all_rows(step)), "{plan:#?}");
+    }
 }

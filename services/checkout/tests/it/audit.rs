@@ -1,16 +1,20 @@
 //! Tests which rows the store reads for the audit.
 
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
 use checkout::domain::purchase::Purchase;
 use checkout::store::{Selection, Store};
 use service_db::{Engine, with_writer};
 use testkit::{TestDb, for_each_engine};
-use ticketing_types::{EventId, Strategy};
+use ticketing_types::{EventId, PurchaseId, Strategy};
 
 use crate::store::{open, purchase};
 
-/// Saves a pending purchase for the event `gala`.
+/// Saves a pending purchase for the event `gala`. Its id is higher than all earlier ones.
 async fn insert(store: &Store, buyer: &str, key: &str) -> Purchase {
-    let saved = purchase(buyer, key, Strategy::Raft);
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    let id = PurchaseId::parse(format!("p-{:04}", COUNT.fetch_add(1, Relaxed))).unwrap();
+    let saved = Purchase { id, ..purchase(buyer, key, Strategy::Raft) };
     assert!(store.insert(&saved).await.unwrap());
     saved
 }
@@ -28,6 +32,25 @@ async fn buyers(store: &Store, selection: Selection) -> Vec<String> {
 }
 
 for_each_engine! {
+    async fn only_the_purchases_of_the_first_buyers_are_read(db: TestDb) {
+        let store = open(&db).await;
+        let buyers_and_keys =
+            [("eve", "late"), ("zoe", "1"), ("bob", "1"), ("ann", "1"), ("zoe", "2"), ("zoe", "late")];
+        for (buyer, key) in buyers_and_keys {
+            insert(&store, buyer, key).await;
+        }
+        const REJECT: &str =
+            "update purchase set status = 'rejected', reason = 'sold-out' where idempotency_key = 'late'";
+        execute(&store, REJECT).await;
+        insert(&store, "zoe", "ball").await;
+        const MOVE: &str = "update purchase_of_event set event_id = 'ball'
+            where purchase_id = (select purchase_id from purchase where idempotency_key = 'ball')";
+        execute(&store, MOVE).await;
+
+        assert_eq!(buyers(&store, Selection::OfFirstBuyers(2)).await, ["bob", "zoe", "zoe"]);
+        assert_eq!(buyers(&store, Selection::OfFirstBuyers(9)).await, ["ann", "bob", "zoe", "zoe"]);
+    }
+
     async fn one_scan_names_the_events_whose_list_lacks_a_purchase(db: TestDb) {
         let store = open(&db).await;
         insert(&store, "ann", "k").await;

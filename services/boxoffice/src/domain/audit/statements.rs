@@ -1,16 +1,17 @@
 //! Card statements: the charges that the audit counts, buyer by buyer.
 //!
-//! The number of charges comes from the payment gateway's ledger, so a double charge appears as it would to
-//! the buyer. Each charge is shown with its purchase's price.
+//! The charges and their amounts come from the payment gateway's ledger, so a double charge appears as it
+//! would to the buyer. Checkout's purchases only say whose charges they are.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
-use chrono::DateTime;
 use serde::Serialize;
+use ticketing_types::checkout::PurchaseRecord;
+use ticketing_types::gateway::{EntryKind, LedgerTotals};
 use ticketing_types::{Buyer, Money, examples};
 use utoipa::ToSchema;
 
-use super::records::{RecordIndex, Records};
+use super::records::{Records, charges_in};
 
 const LISTED_BUYERS_MAX: usize = 100;
 
@@ -40,46 +41,58 @@ pub(crate) struct Statement {
 }
 
 impl Statements {
+    /// Lists the first charged buyers, in the order of `purchases`.
+    pub(crate) fn new(purchases: &[PurchaseRecord], ledger: &[LedgerTotals]) -> Self {
+        let ledger: HashMap<_, _> = ledger.iter().map(|totals| (totals.reference.as_str(), totals)).collect();
+        let mut buyers = Vec::new();
+        let mut payments_by_buyer: HashMap<&Buyer, Vec<&LedgerTotals>> = HashMap::new();
+        for purchase in purchases {
+            let payments = payments_by_buyer.entry(&purchase.buyer).or_insert_with(|| {
+                buyers.push(&purchase.buyer);
+                Vec::new()
+            });
+            payments.extend(ledger.get(purchase.id.as_str()));
+        }
+
+        let charged = buyers.into_iter().filter_map(|buyer| Statement::new(buyer, &payments_by_buyer[buyer]));
+        let mut statements: Vec<_> = charged.take(LISTED_BUYERS_MAX).collect();
+        statements.sort_by(|one, other| one.buyer.cmp(&other.buyer));
+        Self { statements }
+    }
+
     /// Returns `None` if records are missing: an empty statement would say that nothing was charged.
     pub(crate) fn from_records(records: &Records) -> Option<Self> {
-        let Records { inventory: Some(inventory), checkout: Some(_), gateway: Some(_), .. } = records else {
-            return None;
-        };
-        // Nothing here depends on the time.
-        let index = RecordIndex::new(records, DateTime::UNIX_EPOCH);
-        let price = inventory.event.price;
+        Some(Self::new(&records.checkout.as_ref()?.purchases, &records.gateway.as_ref()?.totals))
+    }
 
-        let mut charges_by_buyer: BTreeMap<&Buyer, Vec<Money>> = BTreeMap::new();
-        let mut refunded_by_buyer: BTreeMap<&Buyer, i64> = BTreeMap::new();
-        let mut voided_by_buyer: BTreeMap<&Buyer, i64> = BTreeMap::new();
-        for purchase in index.purchases() {
-            // The card may be charged before checkout has saved the amount. Then use the event's price.
-            let amount = match purchase.amount_minor {
-                Some(amount_minor) => Money::new(amount_minor, price.currency()).ok(),
-                None => u32::try_from(purchase.quantity).ok().and_then(|quantity| price.times(quantity)),
-            };
-            for _ in 0..index.charges(purchase) {
-                charges_by_buyer.entry(&purchase.buyer).or_default().extend(amount);
-            }
-            if let Some(totals) = index.ledger(purchase)
-                && totals.refunded_minor > 0
-            {
-                let sum = refunded_by_buyer.entry(&purchase.buyer).or_default();
-                *sum = sum.saturating_add(totals.refunded_minor);
-            }
-            for _ in 0..index.ledger(purchase).map_or(0, |totals| totals.voided_authorizations) {
-                let sum = voided_by_buyer.entry(&purchase.buyer).or_default();
-                *sum = sum.saturating_add(amount.map_or(0, |amount| amount.amount_minor()));
-            }
+    /// Whether later buyers would not be listed.
+    pub(crate) fn is_full(&self) -> bool {
+        self.statements.len() == LISTED_BUYERS_MAX
+    }
+}
+
+impl Statement {
+    /// Returns `None` if the buyer was not charged.
+    fn new(buyer: &Buyer, payments: &[&LedgerTotals]) -> Option<Self> {
+        let mut charges = Vec::new();
+        let mut refunded_minor = 0_i64;
+        let mut voided_minor = 0_i64;
+        for totals in payments {
+            let is_charge = |kind| matches!(kind, EntryKind::Authorize | EntryKind::Capture);
+            let Some(charge) = totals.entries.iter().find(|entry| is_charge(entry.kind)) else { continue };
+            charges.extend((0..charges_in(totals)).map(|_| charge.amount));
+            refunded_minor = refunded_minor.saturating_add(totals.refunded_minor);
+            let voided = charge.amount.amount_minor().saturating_mul(totals.voided_authorizations);
+            voided_minor = voided_minor.saturating_add(voided);
         }
 
-        let to_money = |sum: &i64| Money::new(*sum, price.currency()).ok();
-        let mut statements = Vec::new();
-        for (buyer, charges) in charges_by_buyer.into_iter().take(LISTED_BUYERS_MAX) {
-            let refunded = refunded_by_buyer.get(buyer).and_then(to_money);
-            let voided = voided_by_buyer.get(buyer).and_then(to_money);
-            statements.push(Statement { buyer: buyer.clone(), charges, refunded, voided });
-        }
-        Some(Self { statements })
+        let currency = charges.first()?.currency();
+        let total = |minor| Money::new(minor, currency).ok().filter(|_| minor > 0);
+        Some(Self {
+            buyer: buyer.clone(),
+            charges,
+            refunded: total(refunded_minor),
+            voided: total(voided_minor),
+        })
     }
 }

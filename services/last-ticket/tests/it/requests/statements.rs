@@ -33,3 +33,13 @@ async fn a_statement_shows_the_sum_of_its_buyers_refunds_and_voided_authorizatio
     assert_eq!(statements[1]["refunded"], two_prices);
     assert_eq!(statements[2], json!({"buyer": "voided", "charges": charges, "voided": two_prices}));
 }
+
+#[tokio::test]
+async fn an_event_without_buyers_has_no_statements_and_an_unknown_one_is_404() {
+    let shop = SharedShop::join().await;
+    shop.api.event("no-buyers", 1).await;
+
+    let reply = shop.api.get("/v1/audit/no-buyers/statements").await.is(200);
+    assert_eq!(reply.body, json!({"statements": []}));
+    shop.api.get("/v1/audit/no-such-event/statements").await.problem(404, "event-not-found");
+}
