@@ -54,6 +54,7 @@ problem_kinds! {
     UnknownEvent = (UNPROCESSABLE_ENTITY, "unknown-event"),
     MixedCurrencies = (UNPROCESSABLE_ENTITY, "mixed-currencies"),
     PurchaseRefused = (UNPROCESSABLE_ENTITY, "purchase-refused"),
+    AuditTooLarge = (UNPROCESSABLE_ENTITY, "audit-too-large"),
     Busy = (SERVICE_UNAVAILABLE, "busy"),
     Contended = (SERVICE_UNAVAILABLE, "contended"),
     LockUnavailable = (SERVICE_UNAVAILABLE, "lock-unavailable"),

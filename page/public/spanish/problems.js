@@ -53,6 +53,7 @@ export const PROBLEMS = {
   "event-on-stage": "El presentador vende este evento paso a paso. No se hizo nada.",
   "vote-closed": "La votación está cerrada.",
   "round-running": "Ya hay una ronda en curso. Espera a que termine.",
+  "audit-too-large": "El evento tiene demasiadas compras para una auditoría.",
   "too-many-audits": `Hay otras auditorías en curso. ${RETRY}`,
   "instances-unavailable": `Algunas instancias no respondieron. ${RETRY}`,
   "checkout-unavailable": "El servicio de compras no responde.",

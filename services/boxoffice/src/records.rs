@@ -23,6 +23,8 @@ use crate::upstream::{RECORDS_LEN_MAX, Upstream};
 
 const LOOKUP_BATCH_SIZE: usize = 1000;
 const RETRY_BUDGET: Duration = Duration::from_secs(3);
+/// A service may read half a million records for one call. The load test waits 30 seconds for an audit.
+const READ_TIMEOUT: Duration = Duration::from_secs(25);
 /// After this time, a whole-shop audit skips the remaining events.
 const SHOP_AUDIT_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -62,9 +64,11 @@ pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
         }
         let search =
             if incomplete_ids.contains(event_id.as_str()) { Search::AllCarts } else { Search::EventList };
-        // The only error is an event that does not exist, which the invariant I12 reports.
-        if let Ok((report, records)) = audit(services, &event_id, search).await {
-            shop.add_event(report, &records);
+        match audit(services, &event_id, search).await {
+            Ok((report, records)) => shop.add_event(report, &records),
+            Err(problem) if is_too_large(&problem) => shop.add_gap(problem.to_string()),
+            // The event does not exist, which the invariant I12 reports.
+            Err(_) => {}
         }
     }
     shop.evaluate()
@@ -86,12 +90,13 @@ pub(crate) async fn audit(
     }
 
     let [checkout, ..] = services;
-    records.merge_second_read(read_purchases(&checkout.peer, event_id, search).await);
+    records.merge_second_read(ok_or_log(read_purchases(&checkout.peer, event_id, search).await));
     Ok((evaluate(event_id, &records, now), records))
 }
 
 /// Reads an event's records. The purchases come first, so that the other records include all effects of the
-/// finished ones. Fails only if the event does not exist, and no purchase proves that it once did.
+/// finished ones. Fails if the event is too large, or if it does not exist and no purchase proves that it
+/// once did.
 pub(crate) async fn read(
     services: &[Upstream; 4],
     event_id: &EventId,
@@ -99,7 +104,10 @@ pub(crate) async fn read(
 ) -> Result<Records, Problem> {
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
 
-    let checkout_records = read_purchases(checkout, event_id, search).await;
+    let checkout_records = match read_purchases(checkout, event_id, search).await {
+        Err(CallError::Rejected { problem, .. }) if is_too_large(&problem) => return Err(problem),
+        result => ok_or_log(result),
+    };
     let purchases = || checkout_records.iter().flat_map(|records| &records.purchases);
     let ids: Vec<&str> = purchases().map(|purchase| purchase.id.as_str()).collect();
 
@@ -157,12 +165,20 @@ fn holds_without_purchase<'a>(
     inventory.holds.iter().map(|hold| hold.id.as_str()).filter(|id| !purchase_ids.contains(id)).collect()
 }
 
-async fn read_purchases(checkout: &Peer, event_id: &EventId, search: Search) -> Option<CheckoutRecords> {
+async fn read_purchases(
+    checkout: &Peer,
+    event_id: &EventId,
+    search: Search,
+) -> Result<CheckoutRecords, CallError> {
     let query = match search {
         Search::AllCarts => "",
         Search::EventList => "?listed_only=true",
     };
-    ok_or_log(fetch(checkout.get(records_path(event_id) + query)).await)
+    fetch(checkout.get(records_path(event_id) + query)).await
+}
+
+fn is_too_large(problem: &Problem) -> bool {
+    ProblemKind::of(problem) == Some(ProblemKind::AuditTooLarge)
 }
 
 pub(crate) fn records_path(event_id: &EventId) -> String {
@@ -209,7 +225,8 @@ fn batches(ids: &[&str]) -> impl Iterator<Item = Vec<PaymentId>> {
 
 /// Sends a call with retries, and returns the response's body.
 pub(crate) async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
-    call.response_len_max(RECORDS_LEN_MAX).retry_for(RETRY_BUDGET).await.map(|response| response.body)
+    let call = call.response_len_max(RECORDS_LEN_MAX).timeout(READ_TIMEOUT);
+    call.retry_for(RETRY_BUDGET).await.map(|response| response.body)
 }
 
 fn ok_or_log<T>(result: Result<T, CallError>) -> Option<T> {

@@ -47,8 +47,8 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
 }
 
 fn to_problem(error: CallError) -> Problem {
-    match error.problem() {
-        Some(problem) if ProblemKind::of(problem) == Some(ProblemKind::EventNotFound) => problem.clone(),
+    match error.problem().and_then(ProblemKind::of) {
+        Some(ProblemKind::EventNotFound | ProblemKind::AuditTooLarge) => error.into(),
         _ => {
             tracing::warn!(%error, "cannot read the records for the card statements");
             ProblemKind::InstancesUnavailable

@@ -36,7 +36,7 @@ use crate::domain::topology::ServiceView;
 
 /// The `Retry-After` time. Detecting that an instance is back, or electing a leader, takes about a second.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The timeout for the front door's own calls, such as the audit's.
+/// The default timeout for the front door's own calls.
 const OWN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limit for a response that grows with the sales, such as an event's records for the audit.
 pub(crate) const RECORDS_LEN_MAX: usize = 512 * MIB;

@@ -39,8 +39,8 @@ pub(super) struct AuditQuery {
 /// Compares every service's records with the payment gateway's ledger, and checks each invariant in
 /// `docs/reference/api.md`.
 ///
-/// The services are read in sequence, each with a 10-second request timeout, so a purchase that changes
-/// meanwhile counts as pending.
+/// The services are read in sequence, each with a 25-second request timeout, so a purchase that changes
+/// meanwhile counts as pending. The event may have up to 500,000 purchases.
 #[utoipa::path(
     get, path = "/v1/audit/{event_id}", tag = "audit", operation_id = "audit_event",
     params(("event_id" = EventId, Path, example = "example-gala"), AuditQuery),
@@ -52,6 +52,7 @@ pub(super) struct AuditQuery {
                 not be read"
         ),
         (status = 404, description = "`event-not-found`"),
+        (status = 422, description = "`audit-too-large`"),
         (status = 503, description = "`too-many-audits`"),
     )
 )]
@@ -100,6 +101,7 @@ pub(super) async fn show_shop(
     responses(
         (status = 200, body = Statements, description = "The 100 earliest buyers whose card was charged"),
         (status = 404, description = "`event-not-found`"),
+        (status = 422, description = "`audit-too-large`"),
         (status = 503, description = "`too-many-audits`, `instances-unavailable`"),
     )
 )]

@@ -421,3 +421,19 @@ async fn the_audit_of_the_shop_searches_all_carts_only_for_an_event_whose_list_i
         requests.iter().filter_map(|request| request.line.strip_prefix("GET /v1/audit-records/")).collect();
     assert_eq!(reads, ["ball?listed_only=true", "fair", "gala?listed_only=true"]);
 }
+
+#[thorough::only]
+#[tokio::test]
+async fn an_audit_waits_longer_for_an_events_records_than_other_calls_do() {
+    let records = async || {
+        tokio::time::sleep(std::time::Duration::from_secs(11)).await;
+        Json(json!({"purchases": [purchase("completed")]}))
+    };
+    let checkout = Stub::start(Router::new().route("/v1/audit-records/{id}", get(records)));
+    let inventory = inventory();
+    let billing = billing();
+    let gateway = gateway(1);
+    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+
+    assert_eq!(door.get_json("/v1/audit/gala").await["verdict"], "pass");
+}

@@ -3,13 +3,16 @@
 use axum::Json;
 use axum::extract::State;
 use service_kit::{ApiPath, ApiQuery, Problem};
-use ticketing_types::EventId;
 use ticketing_types::audit::StoredIds;
 use ticketing_types::checkout::CheckoutRecords;
+use ticketing_types::{EventId, ProblemKind};
 
 use crate::domain::Checkout;
 use crate::domain::error::CheckoutError;
 use crate::store::Selection;
+
+/// An event is read in one snapshot and one response, which take time and memory for each purchase.
+const PURCHASES_MAX: u32 = 500_000;
 
 #[derive(serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -24,7 +27,7 @@ pub(super) struct RecordsQuery {
 #[utoipa::path(
     get, path = "/v1/audit-records/{event_id}", tag = "audit",
     params(("event_id" = EventId, Path, description = "The event"), RecordsQuery),
-    responses((status = 200, body = CheckoutRecords))
+    responses((status = 200, body = CheckoutRecords), (status = 422, description = "`audit-too-large`"))
 )]
 pub(super) async fn records(
     State(checkout): State<Checkout>,
@@ -36,7 +39,17 @@ pub(super) async fn records(
         RecordsQuery { listed_only: Some(true), .. } => Selection::Listed,
         _ => Selection::All,
     };
-    let records = checkout.store.records(&event_id, selection).await.map_err(CheckoutError::Database)?;
+
+    let store = &checkout.store;
+    let is_bounded = matches!(selection, Selection::OfFirstBuyers(purchases) if purchases <= PURCHASES_MAX);
+    if !is_bounded
+        && store.has_more_purchases(&event_id, PURCHASES_MAX).await.map_err(CheckoutError::Database)?
+    {
+        return Err(ProblemKind::AuditTooLarge.problem().detail(format!(
+            "the event {event_id} has more than {PURCHASES_MAX} purchases, which is the limit of an audit"
+        )));
+    }
+    let records = store.records(&event_id, selection).await.map_err(CheckoutError::Database)?;
     Ok(Json(records))
 }
 

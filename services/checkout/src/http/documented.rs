@@ -3,7 +3,7 @@
 use guard::GuardError;
 use service_kit::Problem;
 use testkit::check_documented;
-use ticketing_types::PurchaseId;
+use ticketing_types::{ProblemKind, PurchaseId};
 
 use crate::domain::error::CheckoutError;
 use crate::domain::rejection::Rejection;
@@ -33,6 +33,7 @@ fn own_problems() -> Vec<Problem> {
         CheckoutError::purchase_missing().into(),
         CheckoutError::Busy(Rejection::new("overloaded", "")).into(),
         CheckoutError::NotFound.into(),
+        ProblemKind::AuditTooLarge.problem(),
         database_ids::Mismatch::Split("inventory".to_owned()).into(),
     ]);
     problems

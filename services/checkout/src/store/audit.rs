@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use futures::TryStreamExt as _;
 use futures::stream::TryChunksError;
-use service_db::{Engine, with_snapshot};
+use service_db::{Engine, with_reader, with_snapshot};
 use ticketing_types::EventId;
 use ticketing_types::audit::StoredIds;
 use ticketing_types::checkout::CheckoutRecords;
@@ -139,6 +139,15 @@ impl Store {
         })
     }
 
+    /// Whether the event lists more than `count` purchases. Reads no more than that from the list.
+    pub(crate) async fn has_more_purchases(&self, event_id: &EventId, count: u32) -> sqlx::Result<bool> {
+        const SQL: &str = "select 1 from purchase_of_event where event_id = $1 limit 1 offset $2";
+        with_reader!(self.db, c => {
+            let query = sqlx::query(SQL).bind(event_id).bind(i64::from(count));
+            query.fetch_optional(c).await.map(|row| row.is_some())
+        })
+    }
+
     /// Returns an event's purchases, the oldest first.
     pub async fn records(&self, event_id: &EventId, selection: Selection) -> sqlx::Result<CheckoutRecords> {
         let mut decoding = VecDeque::new();
@@ -191,7 +200,7 @@ async fn collect_decoded(
 
 #[cfg(test)]
 mod tests {
-    use service_db::{Db, with_reader};
+    use service_db::Db;
 
     use super::*;
 

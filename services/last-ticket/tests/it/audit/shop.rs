@@ -46,7 +46,7 @@ pub(super) struct QuietShop<'a> {
     /// Purchase ids by buyer. Each buyer is named after the purchase's outcome.
     pub(super) purchases: BTreeMap<&'static str, String>,
     db: &'a TestDb,
-    api: ApiClient,
+    pub(super) api: ApiClient,
     services: Vec<Running>,
     shutdown: CancellationToken,
     lock_cluster: LockCluster,
