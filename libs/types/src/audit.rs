@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use crate::EventId;
@@ -159,9 +159,26 @@ pub struct StoredIds {
     pub conflicts: Vec<String>,
 }
 
+/// Deserializes a list without spare capacity. A `Vec` starts with room for four items, but the audit keeps
+/// three lists of one or two for each purchase.
+pub(crate) fn exact_list<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de>,
+{
+    Box::<[T]>::deserialize(deserializer).map(Vec::from)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_records_list_has_no_spare_capacity() {
+        let json = r#"{"card": "card_ok", "charge_strategy": "raft", "ticket_ids": ["t-1"]}"#;
+        let details: crate::checkout::PurchaseDetails = serde_json::from_str(json).expect("details");
+        assert_eq!(details.ticket_ids.capacity(), 1);
+    }
 
     #[test]
     fn a_violated_invariant_outweighs_an_unknown_one() {

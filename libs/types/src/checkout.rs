@@ -172,6 +172,7 @@ pub struct PurchaseDetails {
     pub currency: Option<Currency>,
     pub charge_strategy: ChargeStrategy,
     /// The buyer's tickets for this event, sorted.
+    #[serde(deserialize_with = "crate::audit::exact_list")]
     pub ticket_ids: Vec<String>,
     /// The purchase that owns this buyer's idempotency key in the `fence` table.
     pub key_owner: Option<String>,

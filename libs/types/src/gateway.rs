@@ -100,6 +100,7 @@ pub struct LedgerTotals {
     /// The total refunded, in minor units.
     pub refunded_minor: i64,
     /// The underlying entries, oldest first.
+    #[serde(deserialize_with = "crate::audit::exact_list")]
     pub entries: Vec<EntryRecord>,
 }
 

@@ -225,6 +225,7 @@ pub struct HoldDetails {
     /// Whether its tickets are cancelled.
     pub is_cancelled: bool,
     /// Its tickets for this event, sorted.
+    #[serde(deserialize_with = "crate::audit::exact_list")]
     pub ticket_ids: Vec<String>,
 }
 
