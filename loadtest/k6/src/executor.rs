@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use rquickjs::Value;
 
-use crate::api;
+use crate::api::{self, Call};
 use crate::failure::Failure;
 use crate::load::Load;
 use crate::meeting::Event;
@@ -34,7 +34,10 @@ pub(crate) fn start_vu(
             }
 
             let load = test.wait_for_start()?;
-            let setup_data = script.parse(load.setup_data.as_deref())?;
+            let setup_data = match &load.vu_setup_data {
+                Some(data) => script.attempt(|| data.copy(&Call::new(&script.vu, &script.ctx)))?,
+                None => script.parse(None)?,
+            };
             let mut runner =
                 Runner { test, load, script, setup_data, iterations: vec![0; load.scenarios.len()] };
             for assignment in &assignments {

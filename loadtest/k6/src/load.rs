@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Instant, SystemTime};
 
+use crate::api::SetupData;
 use crate::options::Scenario;
 use crate::pool::Pool;
 
@@ -15,6 +16,8 @@ pub(crate) struct Load {
     pub(crate) start_date: SystemTime,
     /// The return value of `setup`, as JSON.
     pub(crate) setup_data: Option<String>,
+    /// The same, prepared for the virtual users.
+    pub(crate) vu_setup_data: Option<SetupData>,
     /// In the same order as the scenarios in the options.
     pub(crate) scenarios: Vec<ScenarioState>,
 }
@@ -40,7 +43,8 @@ impl Load {
                 pool: Pool::new(scenario.vus),
             })
             .collect();
-        Self { start: Instant::now(), start_date: SystemTime::now(), setup_data, scenarios }
+        let vu_setup_data = setup_data.as_deref().map(SetupData::new);
+        Self { start: Instant::now(), start_date: SystemTime::now(), setup_data, vu_setup_data, scenarios }
     }
 
     /// Returns a scenario's progress, from 0 to 1.

@@ -25,6 +25,7 @@ mod metrics;
 mod modules;
 mod params;
 mod response;
+mod setup_data;
 mod timers;
 
 pub(crate) use self::call::{Call, bytes, stack_locations, to_json};
@@ -32,3 +33,4 @@ pub(crate) use self::commonjs::forget_modules;
 pub(crate) use self::globals::{install_globals, set_env};
 pub(crate) use self::imports::{Imports, run_main};
 pub(crate) use self::response::response;
+pub(crate) use self::setup_data::SetupData;
