@@ -22,13 +22,14 @@ import { userTextsIn } from './wording.js';
  * @property {number} [retry] 0 for the purchase, 1 for its first retry
  * @property {string} [batch] the same for purchases that may have been in flight together
  * @property {string} form the status, the names of the JSON fields, and which of them are true, false or null
- * @property {Record<string, string[]>} words by their place, which is the JSON field and the word before
+ * @property {Record<string, string>} words separated by spaces, by their place: the JSON field and the word before
  * @property {import('./seats.js').Seats} seats the seat that the shop has given
  * @property {string} text for people
  * @property {string[]} echoes its words that the request also has
  */
 
 const TEXT_MAX = 20_000;
+const DIGIT = /\d/;
 
 /**
  * @param {Response} res
@@ -102,7 +103,13 @@ export function isSuccess(answer) {
 
 /** @param {Answer} answer @param {string} place */
 export function valueAt(answer, place) {
-  return answer.words[place]?.join(' ') ?? '';
+  return answer.words[place] ?? '';
+}
+
+/** @param {Answer} answer */
+export function wordsIn({ words }) {
+  const all = Object.values(words).join(' ');
+  return all ? all.split(' ') : [];
 }
 
 /** Describes a response in one line, without the secrets of its request. @param {Response} res */
@@ -137,10 +144,12 @@ function wordsOf(leaves, secrets) {
   const words = {};
   for (const [path, value] of leaves) {
     const text = hide(String(value).slice(0, TEXT_MAX), secrets, '0').replace(times, '0');
+    const field = withoutNumbers(path);
     let before = '';
     for (const word of text.match(/[\w+-]+|[\u00a1-\uffff]+/g) ?? []) {
-      (words[withoutNumbers(`${path} ${before}`)] ??= []).push(word);
-      before = word;
+      const place = `${field} ${before}`;
+      words[place] = place in words ? `${words[place]} ${word}` : word;
+      before = DIGIT.test(word) ? withoutNumbers(word) : word;
     }
   }
   return words;
@@ -155,7 +164,8 @@ function withoutNumbers(text) {
 function contentOf(res) {
   const body = String(res.body ?? '');
   const text = /^\s*[{[]/.test(body) ? body : body.replace(/<(script|style)[^]*?<\/\1>|<[^<>]*>/gi, ' ');
-  return text.replace(/\s+/g, ' ').slice(0, TEXT_MAX);
+  // Most spaces stand alone, and it is slow to replace them.
+  return text.replace(/\s{2,}|[^\S ]/g, ' ').slice(0, TEXT_MAX);
 }
 
 /** Returns the path and the query that an answer points to, or has led to. @param {Response} res */

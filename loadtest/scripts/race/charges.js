@@ -20,8 +20,9 @@ export function judgeCharges(count, { least, most }) {
   if (charges === purchases) return { charges, purchases };
 
   const range = least === most ? amount(most, 'purchase') : `${least} to ${most} purchases`;
-  const advice = ` Check that it counts their payments. If those take more than ${LONG_WAIT_S} seconds, raise ${setting('COUNT_WAIT')}.`;
-  return {
-    doubt: `The charge count rose by ${charges}, for ${range} with tickets.${charges < purchases ? advice : ''}`,
-  };
+  const advice =
+    charges < purchases
+      ? `Check that it counts their payments. If those take more than ${LONG_WAIT_S} seconds, raise ${setting('COUNT_WAIT')}.`
+      : 'For an exact number, count the tickets, and buy one seat per purchase.';
+  return { doubt: `The charge count rose by ${charges}, for ${range} with tickets. ${advice}` };
 }

@@ -114,6 +114,9 @@ function numberIn(text, source, { url, isCommand, unit }) {
   const whole = numbers.length === 1 && numbers[0].match(/^[\s|│"]*(-?\d{1,15})(?:\.0)?[\s|│"]*$/);
   if (whole) return Number(whole[1]);
   const problem = `${source} must be a single integer${numbers.length === 1 ? '' : `, but has ${amount(numbers.length, 'number')}`}`;
+  if (isCommand && !numbers.length) {
+    throw new Error(`${problem}; in SQL, the sum of no rows is NULL, so use coalesce(sum(…), 0)`);
+  }
   const choices = Array.isArray(json) ? ['#length'] : fields.map(([path]) => `#${path.slice(1)}`);
   const canChoose = url && !isCommand && typeof json === 'object' && choices.length > 0;
   throw new Error(

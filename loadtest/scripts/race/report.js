@@ -222,7 +222,7 @@ function aboutSharedSeat(shared) {
 }
 
 /** @param {Verdict} verdict */
-function aboutRepeats({ secondTickets, countsOnce, count, money, readings }) {
+function aboutRepeats({ secondTickets, countsOnce, count, money, readings, quantity }) {
   if (TWICE === 0) return undefined;
   if (secondTickets) {
     const hasOneId =
@@ -236,7 +236,9 @@ function aboutRepeats({ secondTickets, countsOnce, count, money, readings }) {
   }
   if (!countsOnce) return 'Unknown: could not tell whether a repeated purchase counts twice.';
   const mayChargeTwice = money?.isOvercharged || money?.doubt;
-  return mayChargeTwice ? 'A repeated purchase gets no second ticket.' : 'A repeated purchase counts once.';
+  // No cart is repeated, and a shop may handle those in other code.
+  const purchase = `A repeated purchase${quantity > 1 ? ' of one seat' : ''}`;
+  return `${purchase} ${mayChargeTwice ? 'gets no second ticket' : 'counts once'}.`;
 }
 
 /** @param {Verdict} verdict @param {Shop} shop */
@@ -247,7 +249,8 @@ function aboutCharges({ money, result }, { hasCharges }) {
     return (
       `Overcharged: your shop kept ${total} that could have tickets. ` +
       'Buyers were charged twice, or charged without a ticket. ' +
-      `If its refunds take more than ${LONG_WAIT_S} seconds, raise ${setting('COUNT_WAIT')}.`
+      'The count must omit refunded payments, and have one per purchase, not per seat. ' +
+      `If refunds take more than ${LONG_WAIT_S} seconds, raise ${setting('COUNT_WAIT')}.`
     );
   }
   if (result === 'pass') return money && `No extra charge: your shop kept ${total}.`;

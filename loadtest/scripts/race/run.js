@@ -8,7 +8,7 @@ import { CHARGES, TICKETS, hasCounter, readCount, stableCount } from './count.js
 import { HAS_LONE_PURCHASE, HIGHEST_BUYER, lateBuyer, leaveLastSeats, likelySeats } from './crowd.js';
 import { note } from './notes.js';
 import { report } from './report.js';
-import { BUYERS, ROUND, SEATS, TEMPLATE, TWICE } from './settings.js';
+import { BUYERS, CROWD_MIN, ROUND, SEATS, TEMPLATE, TWICE, VERDICT_FILE, VUS } from './settings.js';
 import { readShapes } from './shapes.js';
 import { oneLine } from './text.js';
 import {
@@ -66,7 +66,7 @@ export function race(steps) {
   };
   return {
     options: {
-      scenarios: { rush: { executor: 'per-vu-iterations', exec: 'rush', vus: BUYERS, iterations: 1 } },
+      scenarios: { rush: { executor: 'per-vu-iterations', exec: 'rush', vus: VUS, iterations: 1 } },
       setupTimeout: '5m',
       teardownTimeout: '5m',
       // An open connection would block a server with one thread. And k6 silently repeats a purchase if a
@@ -183,9 +183,12 @@ function repeatPurchases(shop, start) {
 
 /** 4. The rush: all other buyers want the last seats at once. @param {Shop} shop @param {Start} start */
 function rush(shop, start) {
-  if (ROUND === 0 || exec.vu.idInTest <= start.crowd) return;
-  const purchase = prepare(shop, newBuyer(TWICE + exec.vu.idInTest, 1, { quantity: start.quantity }));
+  const turn = CROWD_MIN + exec.vu.idInTest;
+  if (ROUND === 0 || turn <= start.crowd) return;
+  const purchase = prepare(shop, newBuyer(TWICE + turn, 1, { quantity: start.quantity }));
   const answers = withRetries(send([purchase], 'rush', 'more buyers than seats'), purchase, start.hasKeys);
+  // `loadtest race` has no thresholds. If each VU read `start.answers`, it would get its own copy of them.
+  if (VERDICT_FILE) return;
   measureRush(answers[0], purchase);
   if (!shop.hasCount) measure(answers, start.answers);
 }

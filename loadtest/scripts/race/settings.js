@@ -18,6 +18,9 @@ export const TWICE = wholeNumber(
   SEATS < 6 ? Math.min(SEATS - 1, 1) : Math.min(5, Math.floor((SEATS - 1) / 2)),
   0,
 );
+// Each buyer of the rush is a VU, which needs memory. The crowd takes at least this many buyers before it.
+export const CROWD_MIN = ROUND === 2 ? 0 : Math.max(0, SEATS - 2 * TWICE - 20);
+export const VUS = BUYERS - CROWD_MIN;
 export const COUNT_WAIT_S = wholeNumber('COUNT_WAIT', 2, 0);
 export const IS_QUEUED = __ENV.QUEUED === '1';
 export const { SOLD_TEXT, REFUSED_TEXT, COUNT_URL, CHARGES_URL, VERDICT_FILE } = __ENV;

@@ -1,7 +1,7 @@
 // Tells sales from refusals, in any language. It compares the shape of each answer with two examples: the
 // first purchase, which found a free seat, and the last one, which found none. The number of seats plays no
 // part in this.
-import { isLost, isSuccess, valueAt } from './answer.js';
+import { isLost, isSuccess, valueAt, wordsIn } from './answer.js';
 import { isCart, seatsOf } from './carts.js';
 import { isPartOfSeat } from './seats.js';
 import { REFUSED_TEXT } from './settings.js';
@@ -110,7 +110,7 @@ function compare(answer, sale, refusal) {
  * @param {Shaped} cart @param {Shaped} example
  */
 function isPluralOf(cart, example) {
-  const words = Object.values(cart.words).flat();
+  const words = wordsIn(cart);
   return (
     cart.form === example.form &&
     example.wording.every((stem) => stem === '#' || words.some((word) => word.startsWith(stem))) &&
@@ -126,20 +126,26 @@ function isPluralOf(cart, example) {
  * @returns {Shaped[]}
  */
 function withShapes(answers) {
-  const wordsOf = (/** @type {Answer} */ answer) => Object.values(answer.words).flat();
   const firstReceiver = new Map();
   const fixed = new Set();
   for (const answer of answers) {
-    for (const word of wordsOf(answer)) {
+    for (const word of wordsIn(answer)) {
       if (!firstReceiver.has(word)) firstReceiver.set(word, answer.buyer.number);
       else if (firstReceiver.get(word) !== answer.buyer.number && !fixed.has(word) && !/\d|^\w$/.test(word)) {
         fixed.add(word);
       }
     }
   }
+  // A page has thousands of words, so equal answers share their list.
+  const known = new Map();
   return answers.map((answer) => {
-    const wording = [...new Set(wordsOf(answer).map((word) => (fixed.has(word) ? word : '#')))].sort();
-    return { ...answer, wording, shape: `${answer.form} ${wording}` };
+    const words = wordsIn(answer).map((word) => (fixed.has(word) ? word : '#'));
+    const key = `${answer.form} ${words}`;
+    if (!known.has(key)) {
+      const wording = [...new Set(words)].sort();
+      known.set(key, { wording, shape: `${answer.form} ${wording}` });
+    }
+    return { ...answer, ...known.get(key) };
   });
 }
 

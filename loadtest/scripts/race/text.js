@@ -34,7 +34,9 @@ export function leavesOf(json, path = '') {
  */
 export function oneLine(text, most = 140) {
   const line = text.replace(/(https?:\/\/)(?:[^/\s]*@)?([^\s"?]*)[^\s"]*/g, '$1$2');
-  const letters = [...line.replace(/[^!-~\u00a1-\u2027\u2070-\uffff]+/g, ' ').trim()];
+  const visible = line.replace(/[^!-~\u00a1-\u2027\u2070-\uffff]+/g, ' ').trim();
+  // A letter has at most two UTF-16 code units.
+  const letters = [...visible.slice(0, 2 * most + 1)];
   return letters.slice(0, most).join('') + (letters.length > most ? '…' : '');
 }
 

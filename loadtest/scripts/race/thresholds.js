@@ -3,10 +3,10 @@
 // status from the verdict instead.
 import { md5 } from 'k6/crypto';
 import { Counter, Rate } from 'k6/metrics';
-import { isLost } from './answer.js';
+import { isLost, wordsIn } from './answer.js';
 import { seatsOf } from './carts.js';
 import { HAS_MEETING_POINTS } from './redirects.js';
-import { BUYERS, SEATS, VERDICT_FILE } from './settings.js';
+import { SEATS, VERDICT_FILE, VUS } from './settings.js';
 import { ofKind, readTickets } from './tickets.js';
 
 /** @import { Answer } from './answer.js' */
@@ -38,7 +38,7 @@ export function thresholds(hasCount) {
     sold_twice: ['count==0'],
     extra_charges: ['count==0'],
     unknown: ['count==0'],
-    iterations: [`count==${BUYERS}`],
+    iterations: [`count==${VUS}`],
     unproven_retries: ['rate<1'],
     ...Object.fromEntries(competition),
   };
@@ -46,7 +46,7 @@ export function thresholds(hasCount) {
 
 /** @param {Answer} answer a buyer's first in the rush @param {import('./buyer.js').Prepared} purchase */
 export function measureRush(answer, { missesMeeting }) {
-  if (VERDICT_FILE || answer.move || (missesMeeting && HAS_MEETING_POINTS)) return;
+  if (answer.move || (missesMeeting && HAS_MEETING_POINTS)) return;
   noCompetition.add(false, { answer: hashOf(answer) });
 }
 
@@ -70,10 +70,9 @@ export function measure(answers, examples = []) {
 }
 
 /** Rejections for one reason have the same hash. @param {Answer} answer */
-function hashOf({ status, isNamed, problem, form, words }) {
-  const fixedWords = Object.values(words)
-    .flat()
-    .filter((word) => !/\d/.test(word));
+function hashOf(answer) {
+  const { status, isNamed, problem, form } = answer;
+  const fixedWords = wordsIn(answer).filter((word) => !/\d/.test(word));
   const text = isNamed ? String(status) : (problem ?? `${form} ${fixedWords}`);
   return String(parseInt(md5(text, 'hex').slice(0, 8), 16) % HASHES);
 }

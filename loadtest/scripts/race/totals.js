@@ -66,7 +66,7 @@ export function byCount({ before, after, secondTickets, isLate }, readings, earl
   const conflict = agrees
     ? ''
     : `The ticket count and the responses disagree: ${amount(tickets, 'ticket')}, but ${amount(sales.length, 'sale')}` +
-      (sales.some(isCart) ? ` of ${seatsOf(sales)} seats` : '') +
+      (sales.some(isCart) ? ` that asked for ${seatsOf(sales)} seats` : '') +
       (unclear.length ? ` and ${buyersOf(unclear)} unclear.` : '.');
   if (tickets > possible) {
     return {

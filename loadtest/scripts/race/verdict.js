@@ -7,7 +7,7 @@ import { notesIn } from './notes.js';
 import { refusedBeforeSale, throttledIn } from './observations.js';
 import { aboutMove } from './redirects.js';
 import { doubtAboutSeats } from './seats.js';
-import { BUYERS, IS_QUEUED, ROUND, SEATS, TWICE, setting } from './settings.js';
+import { IS_QUEUED, ROUND, SEATS, TWICE, VUS, setting } from './settings.js';
 import { lastOf, soldOutTest } from './shapes.js';
 import { oneLine } from './text.js';
 import { buyersOf, ofKind, readTickets } from './tickets.js';
@@ -65,7 +65,7 @@ export function judge(data, shop) {
   );
 
   let doubt = notes.find((note) => note.doubt)?.doubt;
-  if (data.metrics.iterations?.values.count !== BUYERS || !notes.at(-1)?.hasEnded) {
+  if (data.metrics.iterations?.values.count !== VUS || !notes.at(-1)?.hasEnded) {
     doubt = 'The test did not finish.';
   }
   const last = readings.at(-1);

@@ -40,7 +40,7 @@ pub(super) enum Stock {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Money {
     Once,
-    /// It charges each buyer first. It refunds those without a ticket this long after `/charges` has shown them.
+    /// It charges each buyer first, and refunds the losers this long after `/charges` has shown them.
     RefundsAfter(Duration),
     ChargesRepeats,
     /// One buyer without a ticket stays charged.
@@ -124,6 +124,7 @@ impl Shop {
         };
         let routes = axum::Router::new()
             .route("/buy/{buyer}/{quantity}", post(handle_purchase))
+            .route("/buy", post(handle_json_purchase))
             .route("/seats", count(Records::sold))
             .route("/orders", count(|records| records.orders.len()))
             .route("/charges", get(handle_charges))
@@ -146,8 +147,8 @@ impl Shop {
         self.spec.seats.saturating_sub(records.sold())
     }
 
-    /// Returns the barrier if this buyer is in the rush, which begins when only the last seats are free. A run
-    /// with a reset has no forced race.
+    /// Returns the barrier if this buyer is in the rush, which begins when only the last seats are free. A
+    /// run with a reset has no forced race.
     fn rush_of(&self, buyer: usize) -> Option<Arc<Barrier>> {
         let mut records = self.records.lock().unwrap();
         if records.rounds.len() > 1 || !(REPEATERS + 1..=REPEATERS + self.buyers()).contains(&buyer) {
@@ -253,6 +254,12 @@ async fn handle_purchase(
     let order = Order { id: 500 + records.orders.len(), first_seat: records.sold() + 1, seats };
     records.orders.insert(key, order);
     shop.sale(order, shop.free(&records))
+}
+
+async fn handle_json_purchase(shop: State<Arc<Shop>>, headers: HeaderMap, body: String) -> Response {
+    let cart: serde_json::Value = serde_json::from_str(&body).unwrap();
+    let [buyer, quantity] = ["user", "quantity"].map(|name| cart[name].as_u64().unwrap() as usize);
+    handle_purchase(shop, Path((buyer, quantity)), headers, body).await
 }
 
 /// The count starts at 70, as if the table had older rows.

@@ -123,7 +123,7 @@ async fn a_cart_is_evidence_only_as_far_as_the_responses_and_the_count_show_its_
     let misleading = Spec { style: Style::MisleadingSentence, ..RIGHT };
     let shared_seat = Spec { style: Style::SharedSeat, ..RIGHT };
     assert_cases(&[
-        (RIGHT, CARTS, "", exit::OK, "Not tested: charges (--charges)."),
+        (RIGHT, CARTS, "", exit::OK, "of one seat counts once. Not tested: charges (--charges)."),
         (with_stock(Stock::WrongRepairAfterCheck), CARTS, COUNT, exit::VIOLATION, "11 tickets for 10 seats"),
         (with_stock(Stock::OptimisticWrongRepair), CARTS, COUNT, exit::VIOLATION, "11 tickets for 10 seats"),
         (with_stock(Stock::WrongRepair), CARTS, "", exit::UNKNOWN, too_large),

@@ -51,6 +51,7 @@ async fn an_unclear_count_is_refused_before_the_first_purchase_and_shows_no_pass
         ("--count-command", "echo secret; echo secret >&2; exit 2", "exit status: 2"),
         ("--count-command", "echo 1; echo 2; echo secret", "has 2 numbers"),
         ("--count-command", "echo 1,234", "a single integer"),
+        ("--count-command", "echo", "use coalesce"),
         ("--count-command", "yes secret", "output is too long"),
         ("--count", &format!("{origin}/stock?token=secret"), "#seats or #sold"),
         ("--count", &format!("{origin}/missing?token=secret"), "returned 404"),

@@ -9,6 +9,8 @@ mod count;
 mod decoding;
 mod flags;
 mod last_seat;
+mod manual;
+mod memory;
 mod named_seats;
 mod observations;
 mod pass_criteria;
