@@ -232,3 +232,36 @@ pub(crate) async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, Call
 fn ok_or_log<T>(result: Result<T, CallError>) -> Option<T> {
     result.inspect_err(|error| tracing::warn!(%error, "the audit cannot read the records of a service")).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use ticketing_types::Cart;
+    use ticketing_types::checkout::PurchaseRecord;
+    use ticketing_types::idempotency::KEY_LEN_MAX;
+
+    use super::*;
+
+    #[test]
+    fn the_response_limit_admits_the_largest_audit() {
+        /// The limit in checkout's `http/audit.rs`.
+        const PURCHASES_MAX: usize = 500_000;
+        let id = "0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968";
+        let time = "2026-11-30T12:00:00.123456789Z";
+        // JSON needs two bytes for each quotation mark.
+        let longest = json!({
+            "id": id, "buyer": "\"".repeat(128), "idempotency_key": "\"".repeat(KEY_LEN_MAX),
+            "status": "cancelled", "reason": "a".repeat(40), "amount_minor": i64::MAX, "quantity": 10,
+            "quantity_all": 10, "strategy": "serializable", "payment_key": "stable", "created_at": time,
+            "updated_at": time,
+            "details": {
+                "card": "card_lost_reply", "currency": "EUR", "charge_strategy": "unique", "key_owner": id,
+                "ticket_ids": vec![format!("{id}-10-10"); Cart::TICKETS_MAX as usize],
+            },
+        });
+        let record: PurchaseRecord = serde_json::from_value(longest).expect("a record");
+
+        let len = serde_json::to_vec(&record).expect("JSON").len() + ",".len();
+        assert!(PURCHASES_MAX * len < RECORDS_LEN_MAX, "a record has {len} bytes");
+    }
+}

@@ -38,8 +38,9 @@ use crate::domain::topology::ServiceView;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The default timeout for the front door's own calls.
 const OWN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The limit for a response that grows with the sales, such as an event's records for the audit.
-pub(crate) const RECORDS_LEN_MAX: usize = 512 * MIB;
+/// The limit for a response that grows with the sales, such as an event's records for the audit. An audit has
+/// up to 500,000 purchases. A record usually has about 550 bytes, but up to 1,700 with ten tickets.
+pub(crate) const RECORDS_LEN_MAX: usize = 1024 * MIB;
 
 /// A service with its instances, or the lock cluster with its members.
 pub(crate) struct Upstream {
