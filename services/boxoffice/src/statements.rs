@@ -15,7 +15,7 @@ use crate::domain::audit::Statements;
 use crate::records::{fetch, read_ledger, records_path};
 use crate::upstream::Upstream;
 
-/// Enough purchases for a full response, even if some cards were declined.
+/// Enough purchases for a full response, even if some are still pending.
 const FIRST_READ_PURCHASES: usize = 128;
 /// Each read is this many times as large as the last, so all earlier reads together cost less than the last.
 const GROWTH_FACTOR: usize = 4;

@@ -19,7 +19,8 @@ const PURCHASES_MAX: u32 = 500_000;
 pub(super) struct RecordsQuery {
     /// Trust the event's list of purchases, instead of also searching the carts of all events.
     listed_only: Option<bool>,
-    /// Return only the purchases of the buyers who made this many oldest purchases, ignoring sold-out ones.
+    /// Return only the purchases of the buyers who made this many oldest purchases. Ignores those that
+    /// were rejected without a charge.
     first: Option<u32>,
 }
 

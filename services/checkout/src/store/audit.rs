@@ -17,7 +17,7 @@ use super::Store;
 
 /// Selects a [`row::Row`] for the purchase `p`. `$2` is the newline between buyer and key in a `fence` name.
 macro_rules! select_row {
-    ($first_columns:literal, $($from:literal),+) => {
+    ($first_columns:literal, $($from:expr),+) => {
         concat!(
             "select ", $first_columns, ", p.buyer, p.idempotency_key, p.fingerprint, p.items, p.card, p.strategy,
                 p.charge_strategy, p.payment_key, p.traceparent, p.status, p.reason, p.amount_minor, p.currency, p.saga,
@@ -34,19 +34,29 @@ const LISTED: &str = select_row!(
     "from purchase_of_event e left join purchase p on p.purchase_id = e.purchase_id where e.event_id = $1"
 );
 
-/// The purchases of the buyers who made the event's first `$3` purchases; ids are ordered by time. Sold-out
-/// purchases do not count: they never reach billing, and a rush leaves thousands of them.
+/// Whether the purchase `p` may have a charge. A sale can leave thousands that have none: they never reached
+/// billing, or their card was declined.
+macro_rules! may_be_charged {
+    () => {
+        "coalesce(p.reason, '') not in ('sold-out', 'limit-reached', 'payment-declined')"
+    };
+}
+
+/// The purchases of the buyers who made the event's first `$3` purchases; ids are ordered by time. Only those
+/// that may have a charge count.
 const OF_FIRST_BUYERS: &str = select_row!(
     "p.purchase_id, true as is_listed",
     "from purchase p
      where p.buyer in (
          select buyer from (
-             select e.purchase_id, (select q.buyer from purchase q where q.purchase_id = e.purchase_id
-                                    and q.reason is distinct from 'sold-out') as buyer
+             select e.purchase_id, (select p.buyer from purchase p where p.purchase_id = e.purchase_id and ",
+    may_be_charged!(),
+    ") as buyer
              from purchase_of_event e where e.event_id = $1) as listed
          where buyer is not null order by purchase_id limit $3)
-       and p.reason is distinct from 'sold-out'
-       and (select 1 from purchase_of_event e where e.event_id = $1 and e.purchase_id = p.purchase_id) is not null"
+       and (select 1 from purchase_of_event e where e.event_id = $1 and e.purchase_id = p.purchase_id) is not null
+       and ",
+    may_be_charged!()
 );
 
 /// Selects purchases whose cart has the event, but which `purchase_of_event` does not list. This scans all
@@ -117,7 +127,8 @@ pub enum Selection {
     All,
     /// Those that the table `purchase_of_event` lists. In a correct database, these are all.
     Listed,
-    /// The listed purchases of the buyers who made this many oldest purchases. Ignores sold-out purchases.
+    /// The listed purchases of the buyers who made this many oldest purchases. Ignores those that
+    /// were rejected without a charge.
     OfFirstBuyers(u32),
 }
 

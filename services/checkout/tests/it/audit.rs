@@ -6,7 +6,7 @@ use checkout::domain::purchase::Purchase;
 use checkout::store::{Selection, Store};
 use service_db::{Engine, with_writer};
 use testkit::{TestDb, for_each_engine};
-use ticketing_types::{EventId, PurchaseId, Strategy};
+use ticketing_types::{EventId, ProblemKind, PurchaseId, Strategy};
 
 use crate::store::{open, purchase};
 
@@ -49,6 +49,18 @@ for_each_engine! {
 
         assert_eq!(buyers(&store, Selection::OfFirstBuyers(2)).await, ["bob", "zoe", "zoe"]);
         assert_eq!(buyers(&store, Selection::OfFirstBuyers(9)).await, ["ann", "bob", "zoe", "zoe"]);
+    }
+
+    async fn purchases_that_were_rejected_without_a_charge_are_not_read_for_the_first_buyers(db: TestDb) {
+        let store = open(&db).await;
+        for kind in [ProblemKind::SoldOut, ProblemKind::LimitReached, ProblemKind::PaymentDeclined] {
+            insert(&store, "eve", kind.slug()).await;
+        }
+        // This one's card was charged, and the authorization was voided.
+        insert(&store, "ann", "hold-expired").await;
+        execute(&store, "update purchase set status = 'rejected', reason = idempotency_key").await;
+
+        assert_eq!(buyers(&store, Selection::OfFirstBuyers(1)).await, ["ann"]);
     }
 
     async fn one_scan_names_the_events_whose_list_lacks_a_purchase(db: TestDb) {
