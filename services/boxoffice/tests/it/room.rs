@@ -114,6 +114,8 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
     let refreshes_max = 1 + elapsed.as_millis() / CACHE_TTL_MS;
     assert!((1..=refreshes_max).contains(&(refreshes as u128)), "{refreshes}");
     assert_eq!(services.count("GET /v1/purchases/"), 4);
+    let reads_of_the_list = services.count("GET /v1/audit-records/room-none-1?listed_only=true");
+    assert_eq!(services.count("GET /v1/audit-records"), reads_of_the_list, "no read searches all carts");
 
     door.http.delete(door.url("/v1/stage")).send().await.expect("a response");
     let room = read_room_retrying(&door).await;

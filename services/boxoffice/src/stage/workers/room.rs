@@ -141,7 +141,8 @@ async fn count_new_purchases(state: &AppState, room: &EventView, tally: &mut Tal
     }
 
     let checkout = &state.checkout().peer;
-    let call = checkout.get(format!("/v1/audit-records/{}", room.id));
+    // This runs twice a second during a sale, so it must not search the carts of all events.
+    let call = checkout.get(format!("/v1/audit-records/{}?listed_only=true", room.id));
     let records = call.response_len_max(RECORDS_LEN_MAX).send::<Records>().await?.body;
     for Record { id, status } in records.purchases {
         let got_tickets = matches!(status, PurchaseStatus::Completed | PurchaseStatus::Cancelled);
