@@ -4,11 +4,14 @@
 //! `http_reqs{status:200}`. A sample's own tags are not stored, only written to the `--out` files. A trend
 //! keeps every value, so its percentiles are exact.
 
+mod series_index;
+
 use std::time::Duration;
 
 use indexmap::IndexMap;
 use serde_json::{Value, json};
 
+use self::series_index::SeriesIndex;
 use crate::output::Outputs;
 
 /// The tags of a sample. If a name occurs twice, the later value wins.
@@ -75,7 +78,10 @@ pub(crate) struct Metrics {
 #[derive(Default)]
 pub(crate) struct Group {
     pub(crate) checks: IndexMap<String, Check>,
-    pub(crate) subgroups: IndexMap<String, Group>,
+    subgroups: IndexMap<String, Group>,
+    /// How often this group was listed as a subgroup.
+    #[cfg(test)]
+    pub(crate) visits: std::cell::Cell<usize>,
 }
 
 #[derive(Default)]
@@ -89,6 +95,7 @@ pub(crate) struct Metric {
     pub(crate) unit: Unit,
     /// The first series has all samples. The others are submetrics, filtered by tags.
     pub(crate) series: Vec<Series>,
+    index: SeriesIndex,
 }
 
 /// The aggregated samples of a metric or a submetric.
@@ -163,14 +170,10 @@ impl Metrics {
 
     /// Adds each sample to the series that its tags match, and writes it to the outputs.
     fn add_all(&mut self, samples: impl Iterator<Item = (Id, f64)> + Clone, tags: &Tags) {
-        let has_tag = |(name, value): &(String, String)| {
-            tags.iter().rfind(|(key, _)| key == name).is_some_and(|(_, actual)| actual == value)
-        };
+        let value_of = |name: &str| tags.iter().rfind(|(key, _)| *key == name).map(|(_, value)| *value);
         for (id, value) in samples.clone() {
-            let metric = &mut self.all[id];
-            for series in metric.series.iter_mut().filter(|series| series.tags.iter().all(has_tag)) {
-                series.add(metric.kind, value);
-            }
+            let Metric { kind, series, index, .. } = &mut self.all[id];
+            index.for_each_match(&value_of, &mut |position| series[position].add(*kind, value));
         }
 
         if !self.outputs.is_empty() {
@@ -198,9 +201,22 @@ impl Metrics {
     }
 }
 
+impl Group {
+    /// Returns the nested groups with their names, the oldest first.
+    pub(crate) fn subgroups(&self) -> impl Iterator<Item = (&str, &Self)> {
+        self.subgroups.iter().map(|(name, group)| {
+            #[cfg(test)]
+            group.visits.update(|visits| visits + 1);
+            (name.as_str(), group)
+        })
+    }
+}
+
 impl Metric {
     fn new(name: &str, kind: Kind, unit: Unit) -> Self {
-        Self { kind, unit, series: vec![Series { name: name.to_owned(), ..Series::default() }] }
+        let mut metric = Self { kind, unit, series: Vec::new(), index: SeriesIndex::default() };
+        metric.select(name, Vec::new());
+        metric
     }
 
     /// Returns the kind and the unit as k6's `type` and `contains` fields: the lowercase variant names.
@@ -230,11 +246,11 @@ impl Metric {
     /// Returns the position of the series with these tags, and creates it if it is new.
     pub(crate) fn select(&mut self, name: &str, mut tags: Vec<(String, String)>) -> usize {
         tags.sort();
-        if let Some(index) = self.series.iter().position(|series| series.tags == tags) {
-            return index;
+        let position = self.index.get_or_insert(&tags, self.series.len());
+        if position == self.series.len() {
+            self.series.push(Series { name: name.to_owned(), tags, ..Series::default() });
         }
-        self.series.push(Series { name: name.to_owned(), tags, ..Series::default() });
-        self.series.len() - 1
+        position
     }
 }
 

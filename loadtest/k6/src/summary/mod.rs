@@ -156,7 +156,7 @@ fn series_values(test: &Test, kind: Kind, series: &mut Series) -> Value {
 fn group_data(group: &Group, name: &str, path: &str) -> Value {
     let id = |path: &str| hex::encode(Md5::digest(path));
     let groups =
-        group.subgroups.iter().map(|(name, subgroup)| group_data(subgroup, name, &format!("{path}::{name}")));
+        group.subgroups().map(|(name, subgroup)| group_data(subgroup, name, &format!("{path}::{name}")));
     let checks = group.checks.iter().map(|(name, check)| {
         let path = format!("{path}::{name}");
         json!({ "name": name, "id": id(&path), "path": path, "passes": check.passes, "fails": check.fails })
@@ -164,4 +164,25 @@ fn group_data(group: &Group, name: &str, path: &str) -> Value {
     let groups: Value = groups.collect();
     let checks: Value = checks.collect();
     json!({ "name": name, "path": path, "id": id(path), "groups": groups, "checks": checks })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::Metrics;
+
+    #[test]
+    fn the_summary_visits_each_group_once() {
+        let paths: Vec<_> =
+            (0..100).map(|number| format!("::outer {}::inner {number}", number % 10)).collect();
+        let mut metrics = Metrics::new();
+        for path in &paths {
+            metrics.add_check(path, "sold", true);
+        }
+
+        let data = group_data(&metrics.root_group, "", "");
+        assert_eq!(data["groups"][9]["groups"][9]["checks"][0]["path"], "::outer 9::inner 99::sold");
+        assert_eq!(metrics.group("::outer 0").visits.get(), 1);
+        assert!(paths.iter().all(|path| metrics.group(path).visits.get() == 1));
+    }
 }
