@@ -137,7 +137,7 @@ impl<'js> Call<'js> {
     /// Forwards a `Proxy` trap to its default behaviour in `Reflect`.
     pub(super) fn reflect(&self, trap: &str) -> Result<Value<'js>> {
         let default: Function = self.ctx.globals().get::<_, Object>("Reflect")?.get(trap)?;
-        default.call((self.arg(0), self.arg(1)))
+        default.call((Rest(self.args.clone()),))
     }
 
     pub(super) fn proxy(&self, target: impl IntoJs<'js>, traps: Object<'js>) -> Result<Value<'js>> {

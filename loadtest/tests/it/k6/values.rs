@@ -22,25 +22,27 @@ async fn the_result_of_setup_reaches_the_vus_teardown_and_the_summary_in_the_sam
 }
 
 #[tokio::test]
-async fn a_large_member_of_the_result_of_setup_is_parsed_on_demand_and_behaves_like_a_small_one() {
+async fn a_large_member_of_the_result_of_setup_behaves_like_a_small_one() {
     let files = write_files(&[(
         "s.js",
-        "export const options = { iterations: 2 };
-        const list = Array(9000).fill(7);
-        export const setup = () => ({ a: list, b: list, c: list, small: [1] });
+        "export const setup = () => Object.fromEntries([...'abcdefg'].map((name) => [name, 'x'.repeat(__ENV.SIZE)]));
         export default (data) => {
-          for (const name of ['a', 'small']) console.log(name, Object.keys(Object.getOwnPropertyDescriptor(data, name)));
-          console.log('>>', ++data.a[0], data.b?.length, Object.keys(data).sort(), JSON.stringify(data).length);
-          data.b = null;
+          Object.create(data).a = 'child';
+          data.b = 'new';
           delete data.c;
-        };
-        export const teardown = (data) => console.log('>>', data.a[0], data.c.length);",
+          Object.defineProperty(data, 'd', { writable: false });
+          const own = Object.getOwnPropertyDescriptor(data, 'e');
+          Object.freeze(data);
+          const lengths = (object) => JSON.stringify(object).replace(/x+/g, (text) => text.length == __ENV.SIZE);
+          console.log('>>', Reflect.set(data, 'f', 1), lengths(own.value), lengths(data));
+        };",
     )]);
-    let lines = run_both(files.path(), "s.js", exit::OK).await;
-    assert!(lines.contains(r#"9 undefined ["a","b","small"]"#), "{lines}");
-
-    let (_, output) = run_loadtest(files.path(), "s.js").await;
-    assert!(output.contains(r#"a ["get","#) && output.contains(r#"small ["value","#), "{output}");
+    for size in [1, 20_000] {
+        let (_, output) = run_loadtest(files.path(), &format!("-e SIZE={size} s.js")).await;
+        let expected =
+            r#">> false "true" {"a":"true","b":"new","d":"true","e":"true","f":"true","g":"true"}"#;
+        assert!(output.contains(expected), "{output}");
+    }
 }
 
 /// k6 1.2 gives the same result, but is not run here: it calls the getter while it stops `setup`, and
