@@ -94,9 +94,9 @@ macro_rules! select_incomplete_events {
 const INCOMPLETE_EVENTS_ON_POSTGRES: &str = select_incomplete_events!(
     "select purchase_id, jsonb_path_query(items, '$[*].event_id') #>> '{}' as event_id from purchase"
 );
-/// Takes every string of a cart as an event, like [`UNLISTED_ON_SQLITE`].
+/// Takes every string of a cart as an event, and ignores spaces, like [`UNLISTED_ON_SQLITE`].
 const INCOMPLETE_EVENTS_ON_SQLITE: &str = select_incomplete_events!(
-    "select p.purchase_id, j.atom as event_id
+    "select p.purchase_id, replace(j.atom, ' ', '') as event_id
      from purchase p, json_tree(case when json_valid(p.items) then p.items end) j where j.type = 'text'"
 );
 /// Reports the carts whose events are unknown because they are not JSON. PostgreSQL cannot store them.

@@ -76,8 +76,14 @@ for_each_engine! {
         assert_eq!(buyers(&store, Selection::All).await, ["ann", "bob"]);
         assert_eq!(buyers(&store, Selection::Listed).await, ["ann"], "no cart is searched");
 
-        // Only SQLite can store a cart that is not JSON.
         if store.db.engine() == Engine::Sqlite {
+            // The search of an event's carts ignores spaces, so this scan must too.
+            const ADD_SPACE: &str =
+                "update purchase set items = replace(items, 'gala', ' gala') where buyer = 'bob'";
+            execute(&store, ADD_SPACE).await;
+            assert_eq!(store.stored_ids().await.unwrap().incomplete_event_ids, ["gala"]);
+
+            // Only SQLite can store a cart that is not JSON.
             execute(&store, "update purchase set items = items || '[' where buyer = 'bob'").await;
             let conflict = format!("{} has no valid items in the table purchase", unlisted.id);
             assert_eq!(store.stored_ids().await.unwrap().conflicts, [conflict]);
