@@ -81,7 +81,7 @@ async fn start_instance(
     };
 
     // Build the HTTP API, with its metrics and readiness checks.
-    let state = http::AppState { inventory: inventory.clone(), default_strategy: guard.strategy };
+    let state = http::AppState { inventory: inventory.clone().into(), default_strategy: guard.strategy };
     let mut http = HttpService::new("inventory", &service.instance);
     if let Some(probe) = guard.server_probe(&service.instance)? {
         http = http.ready_if("strategy", probe, ServerProbe::run);

@@ -8,6 +8,8 @@ mod events;
 mod holds;
 mod section;
 
+use std::sync::Arc;
+
 use ticketing_types::Strategy;
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
@@ -18,7 +20,8 @@ use crate::domain::Inventory;
 /// What the handlers share.
 #[derive(Debug, Clone)]
 pub(crate) struct AppState {
-    pub(crate) inventory: Inventory,
+    /// Each layer of the router clones the state for each request.
+    pub(crate) inventory: Arc<Inventory>,
     /// For requests that name no strategy.
     pub(crate) default_strategy: Strategy,
 }
