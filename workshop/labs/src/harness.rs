@@ -15,6 +15,7 @@ use service_kit::{Secret, input, ready};
 use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
+use tokio::sync::Mutex;
 
 use crate::page::Page;
 use crate::pager::{CLOSING_ROWS, Pager};
@@ -53,6 +54,8 @@ pub(crate) struct Harness {
     has_isolated: AtomicBool,
     /// Whether [`Harness::close`] must remove the added latency.
     has_delayed: AtomicBool,
+    /// While the phones can vote: the body with which [`Harness::close`] must close the vote.
+    closes_vote: Mutex<Option<Value>>,
     /// Ties the programs that the lab starts to its lifetime.
     pub(crate) tether: Tether,
 }
@@ -94,12 +97,18 @@ impl Harness {
             own_shop,
             has_isolated: AtomicBool::new(false),
             has_delayed: AtomicBool::new(false),
+            closes_vote: Mutex::default(),
             tether: Tether::new()?,
         })
     }
 
-    /// Removes the faults injected into the lock cluster, and stops the shop if this lab started it.
+    /// Closes an open vote, removes the faults injected into the lock cluster, and stops the shop if this lab
+    /// started it.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
+        if let Some(lab) = self.closes_vote.lock().await.take() {
+            // A failure must not skip the other steps. A shop that has stopped has no vote.
+            _ = self.put_lab(&lab).await;
+        }
         if self.has_isolated.load(Relaxed) {
             self.reconnect().await?;
         }
@@ -131,8 +140,14 @@ impl Harness {
         page: &Page,
         phase: Phase,
     ) -> Result<(), ShopError> {
-        let lab = projector::body(title, page, phase, findings, self.lang);
-        let request = self.display_shop.request(Method::PUT, "/v1/lab").json(&lab);
+        let body = |phase| projector::body(title, page, phase, findings, self.lang);
+        *self.closes_vote.lock().await =
+            matches!(phase, Phase::Question).then(|| body(Phase::Experiment { shows_log: false }));
+        self.put_lab(&body(phase)).await
+    }
+
+    async fn put_lab(&self, lab: &Value) -> Result<(), ShopError> {
+        let request = self.display_shop.request(Method::PUT, "/v1/lab").json(lab);
         self.display_shop.send("showing the lab", request).await
     }
 

@@ -1,4 +1,4 @@
-//! An interrupted lab reports no success, and leaves no shop, child process or armed fault behind.
+//! An interrupted lab reports no success, and leaves no shop, child process, armed fault or open vote behind.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -11,7 +11,8 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{EXIT_COULD_NOT_RUN, lab_command, shop_address, shop_with_tokens};
+use super::learner::{Learner, STANDARD_SIZE, learner_folder};
+use super::{EXIT_COULD_NOT_RUN, TOKENS, lab_command, shop_address, shop_with_tokens};
 
 /// Shorter than the sleep of [`SLOW_GO`], after which the programs would end by themselves.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(40);
@@ -95,5 +96,20 @@ async fn ctrl_c_reconnects_the_lock_nodes_of_the_target() {
 
     assert_eq!(lab.interrupt(EXIT_TIMEOUT).await.code(), Some(EXIT_COULD_NOT_RUN));
     assert!(!is_isolated().await);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ctrl_c_at_a_question_closes_its_vote() {
+    let Some(folder) = learner_folder() else { return };
+    let (shop, url) = shop_with_tokens().await;
+    let is_closed = async || shop.api.get("/v1/audience").await.body["poll"]["is_closed"].as_bool();
+
+    let mut teacher = Learner::spawn(&["lab", "1", "--target", &url], STANDARD_SIZE, folder.path(), &TOKENS);
+    assert!(!eventually(DEADLINE, "the lab's vote", &is_closed).await);
+
+    teacher.send_keys("\x03").await;
+    teacher.wait_for_exit(EXIT_COULD_NOT_RUN).await;
+    assert_eq!(is_closed().await, Some(true));
     shop.stop().await;
 }
