@@ -203,7 +203,7 @@ export default {
     ],
   },
   "statement": {
-    entry: "Add a condition",
+    entry: "Try a repair",
     question: "Is one statement enough?",
     minutes: 2,
     frames: [
@@ -286,8 +286,8 @@ export default {
     ],
   },
   "token": {
-    entry: "Repair it",
-    question: "What stops the late write?",
+    entry: "Add a number",
+    question: "Does a number help?",
     minutes: 4,
     frames: [
       {

@@ -203,7 +203,7 @@ export default {
     ],
   },
   "statement": {
-    entry: "Añadir una condición",
+    entry: "Probar un arreglo",
     question: "¿Basta una sola sentencia?",
     minutes: 2,
     frames: [
@@ -286,8 +286,8 @@ export default {
     ],
   },
   "token": {
-    entry: "Repararlo",
-    question: "¿Qué detiene la escritura tardía?",
+    entry: "Añadir un número",
+    question: "¿Sirve un número?",
     minutes: 4,
     frames: [
       {
