@@ -5,7 +5,7 @@ import test from "node:test";
 import en from "../public/talk/script/en.js";
 import { PHONE, PROJECTOR, press, shows, withShop } from "./browser.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
-import { eventually } from "./shop.mjs";
+import { eventually, whileSlow } from "./shop.mjs";
 import { checkFigures, checkNothingIsLeft, play, pressKey, settled } from "./talk.mjs";
 
 const KEYS = [
@@ -20,6 +20,10 @@ const KEYS = [
   "s",
   "r",
 ];
+const LOST = {
+  en: ["The connection to the shop was lost during this step.", "Try again"],
+  es: ["Se perdió la conexión con la tienda durante este paso.", "Reintentar"],
+};
 
 test("mishaps of the talk", (t) =>
   withShop(async ({ shop, visit }) => {
@@ -126,6 +130,52 @@ test("mishaps of the talk", (t) =>
       await page.reload();
       await isAnswered();
       await phone.context().close();
+    });
+
+    await t.test(
+      "a jump from the guess to its answer keeps the votes, also if it loads the page",
+      async () => {
+        const phone = await visit("/buy", { viewport: PHONE });
+        for (const address of ["/#oversold", "/?lang=en#oversold"]) {
+          // The phone must not vote in the poll before.
+          await play(page, "opening");
+          await checkNothingIsLeft(shop);
+          await shows(phone, "[data-option]", []);
+          await play(page, "guess");
+          await phone.click('[data-option="0"]');
+          await shows(page, "#corner b", /^1 of/);
+          await page.goto(address);
+          await shows(page, "#line", en.oversold.frames[0].line);
+          await whileSlow(shop, "inventory", "50ms", () => pressKey(page));
+          await shows(page, "#corner p", ["0 of 1", "guessed right"]);
+          await shows(phone, "#verdict", /wrong/);
+        }
+        await phone.context().close();
+      },
+    );
+
+    await t.test("a step is tried again after each interruption", async () => {
+      await play(page, "race");
+      for (const time of ["first", "second"]) {
+        assert.equal((await pressKey(page)).frame, 1);
+        await shop.call("DELETE", "/v1/stage");
+        await shows(page, "#line", /^This part was interrupted/);
+        assert.equal((await settled(page)).key, "Try again", `the ${time} time`);
+      }
+    });
+
+    await t.test("after each restart, the slide says that the connection was lost, and retries", async () => {
+      await play(page, "purchase");
+      for (const language of ["es", "en"]) {
+        await shop.stop();
+        await pressKey(page);
+        await shows(page, "#line, #key", /^(No answer.*running\?\|Try again|.*\?\|Reintentar)$/);
+        await shop.run();
+        await shows(page, "#line", /^(The connection|Se perdió)/);
+        await page.click("#language");
+        await shows(page, "#line, #key", LOST[language]);
+      }
+      assert.equal((await pressKey(page)).line, en.purchase.frames[1].line);
     });
 
     await t.test("the lesson about Raft waits until the old leader has copied the whole log", async () => {

@@ -6,7 +6,6 @@
 
 import { ask, freshKey } from "../api.js";
 import { offeredStrategies } from "../strategies.js";
-import { t } from "../words.js";
 import { BEATS } from "./beats/index.js";
 import { PAGE, feed } from "./feed.js";
 import { INTERRUPTED, Shop, Trouble } from "./shop.js";
@@ -22,8 +21,8 @@ import { INTERRUPTED, Shop, Trouble } from "./shop.js";
  * @property {boolean} [usesStage] whether this visit may have left a poll, a fault or a waiting request in
  *   the shop
  * @property {boolean} [isMoving]
- * @property {string} [trouble] why the last move has failed
- * @property {number} [retried] the frame whose move has had a second try
+ * @property {string} [trouble] why the last move has failed; the slide translates it
+ * @property {number[]} [failures] the frame of each move that has failed without being interrupted
  */
 
 const CLEAR_MS = 10_000;
@@ -73,13 +72,19 @@ export class Player {
 
   /** Says what the key does now. */
   get action() {
-    const { at, frame, isMoving, trouble, retried } = this.visit;
+    const { at, frame, isMoving, trouble, failures = [] } = this.visit;
     if (isMoving) return "wait";
     if (!this.mayPresent && this.isLive) return "skip";
     // A clicker has no key to skip with, so it must not get stuck on a beat.
-    if (trouble) return retried === frame && !feed.isLost ? "skip" : "retry";
+    const hasFailedTwice = failures.filter((failed) => failed === frame).length > 1;
+    if (trouble) return hasFailedTwice && !feed.isLost ? "skip" : "retry";
     if (frame < this.beat.frames.length - 1) return "move";
     return at < BEATS.length - 1 ? "continue" : "none";
+  }
+
+  /** Whether this beat has ended with a question, which the next beat answers. */
+  get #endsWithPoll() {
+    return this.action === "continue" && Boolean(this.frame.options) && this.mayPresent;
   }
 
   /**
@@ -96,13 +101,11 @@ export class Player {
     if (action === "move") this.#move();
     else if (action === "retry") {
       const frame = this.beat.retryFrom?.(visit.frame);
-      const retried = feed.isLost ? undefined : visit.frame;
-      if (frame === undefined) this.#enter({ at: visit.at, frame: 0, facts: {}, retried });
-      else Object.assign(visit, { frame, retried, trouble: undefined });
+      if (frame === undefined) this.#enter({ at: visit.at, frame: 0, facts: {}, failures: visit.failures });
+      else Object.assign(visit, { frame, trouble: undefined });
       this.#move();
-    } else if (action === "continue" && this.frame.options && this.mayPresent) {
-      // This beat has ended with a question. The next one keeps the poll, and answers it at once.
-      Object.assign(visit, { at: visit.at + 1, frame: 0, facts: {} });
+    } else if (this.#endsWithPoll) {
+      this.skip();
       this.#move();
     } else if (action === "continue" || action === "skip") this.skip();
   }
@@ -123,7 +126,10 @@ export class Player {
   /** @param {number} at */
   open(at) {
     if (!BEATS[at]) return;
-    this.#enter({ at, frame: 0, facts: {} });
+    const start = { at, frame: 0, facts: {} };
+    // Entering would clear the stage, and with it the votes.
+    if (at === this.visit.at + 1 && this.#endsWithPoll) Object.assign(this.visit, start);
+    else this.#enter(start);
     this.visit.frame = this.firstFrame;
     // Inventory may have been down when the page was loaded.
     if (this.beat.strategy && !this.#strategies) this.#learnStrategies();
@@ -155,6 +161,8 @@ export class Player {
 
   /** Finds out whether this tab may present, and sends what the shop has missed while it was away. */
   async connect(mayPrompt = false) {
+    // A restart can make a move fail with any error.
+    this.visit.failures = [];
     this.#learnStrategies();
     const { status } = await ask("GET", "/v1/presenter", { mayPrompt });
     if (status) this.mayPresent = status !== 401;
@@ -170,7 +178,7 @@ export class Player {
     const { check } = this.beat;
     this.#enqueue(async () => {
       await check?.(shop, visit.facts).catch((error) => {
-        if (error.message === t(INTERRUPTED) && !visit.isMoving) visit.trouble ??= error.message;
+        if (error.message === INTERRUPTED && !visit.isMoving) visit.trouble ??= error.message;
       });
     });
   }
@@ -248,7 +256,8 @@ export class Player {
         visit.frame++;
         if (!shop.isLeft) this.#askRoom();
       } catch (error) {
-        visit.trouble = error instanceof Trouble ? error.message : t("The page has failed.");
+        visit.trouble = error instanceof Trouble ? error.message : "The page has failed.";
+        if (visit.trouble !== INTERRUPTED) (visit.failures ??= []).push(visit.frame);
         if (!(error instanceof Trouble)) throw error;
       } finally {
         visit.isMoving = false;

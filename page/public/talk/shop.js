@@ -3,7 +3,6 @@
 
 import { ask, freshKey, slug } from "../api.js";
 import { sleep } from "../view.js";
-import { t } from "../words.js";
 import { PAGE } from "./feed.js";
 
 /**
@@ -20,6 +19,8 @@ const WAIT_MS = 45_000;
 const PAUSE_MS = 150;
 
 export const INTERRUPTED = "This part was interrupted: by a restart, by another tab, or by a long wait.";
+/** A visit keeps its trouble, so this sentence must still be true when the shop is back. */
+export const DISCONNECTED = "The connection to the shop was lost during this step.";
 
 /** Something did not happen as the beat needs it. The slide shows the message in place of the lesson. */
 export class Trouble extends Error {
@@ -37,7 +38,7 @@ export function expect(
   isTrue,
   otherwise = "The shop did something else than this part of the talk describes.",
 ) {
-  if (!isTrue) throw new Trouble(t(otherwise));
+  if (!isTrue) throw new Trouble(otherwise);
 }
 
 export class Shop {
@@ -59,6 +60,7 @@ export class Shop {
   async call(method, path, body, headers) {
     expect(!this.isLeft);
     const answer = await ask(method, path, { body, headers, timeoutMs: REQUEST_MS, mayPrompt: false });
+    expect(answer.status, DISCONNECTED);
     if (!answer.ok) throw Object.assign(new Trouble(answer.words), { slug: slug(answer) });
     return answer.body;
   }

@@ -23,10 +23,11 @@ function lineOf({ visit, frame, isLive, mayPresent, leaving }) {
       ),
     ];
   }
-  if (leaving) return leaving.trouble ? ["trouble", leaving.trouble] : ["moving", t("Running…")];
+  if (leaving && !leaving.trouble) return ["moving", t("Running…")];
   if (visit.isMoving) return ["moving", frame.meanwhile ?? frame.line];
   if (feed.isLost) return ["trouble", t("No answer. Is the shop still running?")];
-  return visit.trouble ? ["trouble", visit.trouble] : ["ready", frame.line];
+  const { trouble } = leaving ?? visit;
+  return trouble ? ["trouble", t(trouble)] : ["ready", frame.line];
 }
 
 /** @param {Player} player */

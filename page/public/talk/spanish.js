@@ -38,6 +38,8 @@ export default {
     "Solo un teléfono llegó a tiempo. Cuenten hasta tres y pulsen a la vez.",
   "This part was interrupted: by a restart, by another tab, or by a long wait.":
     "Esta parte se interrumpió: por un reinicio, otra pestaña o una espera larga.",
+  "The connection to the shop was lost during this step.":
+    "Se perdió la conexión con la tienda durante este paso.",
   "This part needs a lock cluster of three members.":
     "Esta parte necesita un clúster de bloqueo de tres miembros.",
 

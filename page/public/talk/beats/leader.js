@@ -2,7 +2,7 @@
 
 import { LogWatch } from "../../log/watch.js";
 import { drawRaft } from "../../pictures/raft.js";
-import { INTERRUPTED, expect } from "../shop.js";
+import { DISCONNECTED, INTERRUPTED, expect } from "../shop.js";
 
 /**
  * @typedef {import("../shop.js").Shop} Shop
@@ -21,7 +21,7 @@ let watch = new LogWatch();
 const until = (shop, facts, isReached) =>
   shop.until(async () => {
     const view = await watch.read();
-    expect(view, "No answer. Is the shop still running?");
+    expect(view, DISCONNECTED);
     facts.view = view;
     return isReached(view);
   });
