@@ -15,6 +15,7 @@ import { dismiss, succeeded } from "./explore/notice.js";
 import { play } from "./explore/rounds.js";
 import * as steps from "./explore/steps.js";
 import { LOCK_ALONE, forSeats, halfOf } from "./strategies.js";
+import { offerTour } from "./talk/race.js";
 import * as timeline from "./timeline.js";
 import { lookOf, sideBySide } from "./verdicts.js";
 import { fill } from "./view.js";
@@ -178,17 +179,6 @@ function saveResult() {
   history.replaceState({ rounds: finished.map((lane) => lane.round), sales: finished.flatMap((lane) => [...lane.sales.values()]) }, "");
 }
 
-/**
- * After "Show me the race", → starts the tour, as it does on the first slide.
- * @param {KeyboardEvent} event
- */
-function startTourOnArrow({ key, altKey, ctrlKey, metaKey, shiftKey, repeat }) {
-  if (location.hash !== "#race" || key !== "ArrowRight") return;
-  if (altKey || ctrlKey || metaKey || shiftKey || repeat) return;
-  saveResult();
-  location.assign(`/${location.search}#purchase`);
-}
-
 function restoreResult() {
   if (!history.state) return;
   for (const round of history.state.rounds) {
@@ -270,7 +260,7 @@ export function start() {
   byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
   for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));
   for (const link of document.querySelectorAll("a[href^='/#']")) link.addEventListener("click", saveResult);
-  addEventListener("keydown", startTourOnArrow);
+  offerTour(saveResult);
   for (const name of ["click", "input"]) addEventListener(name, () => { hasInteracted = true; });
   restoreResult();
   followQuorum(showRounds);

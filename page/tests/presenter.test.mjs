@@ -61,6 +61,23 @@ test("a clicker and several tabs", (t) =>
         await shows(page, ":focus", "Explanation");
       });
 
+      await t.test("the notes follow the talk's language", async () => {
+        for (const headings of ["Di|En la pantalla", "Say|On the screen"]) {
+          await page.click("#language");
+          await shows(notes, "h2", headings);
+        }
+        await isAt(notes, 1);
+      });
+
+      await t.test("the notes start the tour after “Show me the race”", async () => {
+        await play(page, "opening");
+        await press(page, "Show me the race");
+        await shows(notes, "#key", "Start the tour");
+        await notes.keyboard.press("PageDown");
+        await shows(notes, "#line", en.purchase.frames[0].line);
+        await play(page, "race", 1);
+      });
+
       await t.test("a duplicated tab stands by, takes over at the same step, and may be closed", async () => {
         const copy = await duplicate(page);
         await shows(copy, "#question", "Another tab has the talk");

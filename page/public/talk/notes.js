@@ -3,13 +3,15 @@
 
 import { say } from "../dom.js";
 import { fill, find } from "../view.js";
-import { t, translate } from "../words.js";
+import { LANGUAGE, t, translate } from "../words.js";
 import { followZoom } from "../zoom.js";
 import { onKey } from "./keys.js";
 
 /**
- * @typedef {{ slide?: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message
- * without a slide, the talk has left
+ * @typedef {object} Message
+ * @property {ReturnType<typeof import("./slide.js").drawSlide>} [slide] without it, the talk has left
+ * @property {number} [startedAt]
+ * @property {boolean} [offersTour] whether the screen shows the result of "Show me the race"
  */
 
 const talks = new BroadcastChannel("talk");
@@ -19,11 +21,17 @@ let last;
 /** @param {Message} message */
 function show(message) {
   if (!message.slide) {
-    find("#key").hidden = true;
+    find("#key").hidden = !message.offersTour;
+    say(find("#key span"), t("Start the tour"));
     return say(find("#line"), t("The talk is not on the screen."));
   }
   last = message;
-  const { texts, picture } = message.slide;
+  const { language, texts, picture } = message.slide;
+  if (language !== LANGUAGE) {
+    // Each further message would restart the navigation.
+    talks.close();
+    return location.replace(`?lang=${language}`);
+  }
   for (const [selector, words] of Object.entries(texts)) say(find(selector), words);
   find("#key").hidden = !texts["#key span"];
   fill(find("#preview"), [new DOMParser().parseFromString(picture, "image/svg+xml").documentElement]);

@@ -3,6 +3,7 @@
 // The slide starts the rounds, and "Explore" only shows them. So no link and no reload can start a round.
 
 import { LOCK_ALONE, forSeats } from "../strategies.js";
+import { isTaken } from "./tabs.js";
 
 /** @param {import("./shop.js").Shop} shop */
 export async function showRace(shop) {
@@ -10,4 +11,28 @@ export async function showRace(shop) {
   await shop.call("DELETE", "/v1/stage");
   await shop.startRound({ strategy: "none", then: forSeats(LOCK_ALONE), capacity: 10, buyers: 100 });
   if (!shop.isLeft) location.assign(`/explore${location.search}#race`);
+}
+
+/**
+ * Runs in "Explore". While it shows the result, → starts the tour, there and in the window with the notes.
+ * @param {() => void} saveResult
+ */
+export function offerTour(saveResult) {
+  const notes = new BroadcastChannel("talk");
+  const isOffered = () => location.hash === "#race";
+  const tellNotes = () => isTaken() || notes.postMessage({ offersTour: isOffered() });
+  const start = () => {
+    if (!isOffered()) return;
+    saveResult();
+    location.assign(`/${location.search}#purchase`);
+  };
+  addEventListener("keydown", ({ key, altKey, ctrlKey, metaKey, shiftKey, repeat }) => {
+    if (key === "ArrowRight" && !(altKey || ctrlKey || metaKey || shiftKey || repeat)) start();
+  });
+  // While another tab presents, the keys in the notes are meant for that tab.
+  notes.addEventListener("message", ({ data }) => data.command === "next" && !isTaken() && start());
+  addEventListener("hashchange", tellNotes);
+  // After Back, a kept page would obey the keys that it has missed.
+  addEventListener("pagehide", () => notes.close());
+  tellNotes();
 }

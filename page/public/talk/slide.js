@@ -4,7 +4,7 @@
 import { make, say } from "../dom.js";
 import { drawSmallMap } from "../pictures/map.js";
 import { enable, fill, find } from "../view.js";
-import { t } from "../words.js";
+import { LANGUAGE, t } from "../words.js";
 import { BEATS } from "./beats/index.js";
 import { feed } from "./feed.js";
 
@@ -107,6 +107,7 @@ export function drawSlide(player) {
     BEATS.slice(0, end).reduce((sum, { minutes }) => sum + minutes, 0);
   const then = BEATS[player.neighbour(1)];
   return {
+    language: LANGUAGE,
     texts: {
       "#position": t(
         "Part {0} of {1} · picture {2} of {3}",

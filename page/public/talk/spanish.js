@@ -46,6 +46,7 @@ export default {
   // the notes
   "Open the talk in another window.": "Abre la charla en otra ventana.",
   "The talk is not on the screen.": "La charla no está en la pantalla.",
+  "Start the tour": "Empezar el recorrido",
   "The screen is black. Press any key.": "La pantalla está en negro. Pulsa cualquier tecla.",
   "Say": "Di",
   "On the screen": "En la pantalla",
