@@ -103,6 +103,19 @@ test("a room behind a tunnel", async (t) => {
         await shows(phone, "#verdict", "You did not answer");
         assert.equal((await pressKey(page)).beat, "room", "the second phone has not come back yet");
       });
+
+      await t.test("a phone keeps its result after a restart on the result's slide", async () => {
+        await play(page, "race", 3);
+        await phone.click('[data-option="1"]');
+        await shows(phone, "#choice", /^You chose B/);
+        await pressKey(page);
+        await shows(phone, "#verdict", "You were right");
+        await shop.stop();
+        await shop.run();
+        await eventually(async () => assert((await shop.get("/v1/audience")).poll));
+        await phone.reload();
+        await shows(phone, "#verdict, #score", ["You were right", "1 of 1"]);
+      });
     },
     { flags: ["--public-url", tunnel.url], makesToken: true },
   );

@@ -95,11 +95,12 @@ export function fromScene(scene) {
 export const nameOf = ({ id, since }) => `${id} ${since}`;
 
 /** @type {(question: Question) => Answer} */
-export function answerTo({ id, since, options }) {
+export function answerTo({ id, since, options, isClosed }) {
   const saved = recall("answer");
   if (saved?.id !== id || saved.count !== options.length) return {};
-  // After a restart of the shop, the talk asks its question again, and the shop needs the answer again.
-  return saved.since === since ? saved.answer : { wanted: saved.answer.wanted ?? saved.answer.given };
+  // After a restart of the shop, the talk asks its question again. Only an open one takes the answer again.
+  if (saved.since === since || isClosed) return saved.answer;
+  return { wanted: saved.answer.wanted ?? saved.answer.given };
 }
 
 /** @type {(question: Question, answer: Answer) => void} */

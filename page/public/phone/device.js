@@ -1,6 +1,6 @@
 // What one phone remembers across reloads, and how it calls the shop over a network that loses requests.
 
-import { ask, freshKey } from "../api.js";
+import { ask, freshKey, slug } from "../api.js";
 import { browserStorage } from "../storage.js";
 
 /** @typedef {Awaited<ReturnType<typeof ask>>} Reply */
@@ -20,5 +20,10 @@ export const remember = (name, value) => browserStorage.setItem(name, JSON.strin
 /** @type {(path: string) => Promise<Reply>} */
 export const read = (path) => ask("GET", path, { timeoutMs: TIMEOUT_MS });
 
-/** @type {(reply: Reply) => boolean} Whether the shop has neither accepted nor finally refused a request. */
-export const needsRetry = ({ status }) => [0, 408, 429].includes(status) || status >= 500;
+/**
+ * Whether the shop has neither accepted nor finally refused a request. An error without a slug comes from the
+ * network or a proxy, and says nothing about an earlier attempt whose reply was lost.
+ * @type {(reply: Reply) => boolean}
+ */
+export const needsRetry = (reply) =>
+  !reply.ok && (!slug(reply) || [408, 429].includes(reply.status) || reply.status >= 500);
