@@ -92,7 +92,7 @@ test("the phones", (t) =>
       }
     });
 
-    await t.test("an answer is given only when the shop has it, and is retried after a reload", async () => {
+    await t.test("an answer is retried until the shop has it, also after a reload or a 404", async () => {
       await poll("first");
       await shows(phone, "h1:focus, [data-option]", [
         POLL.question,
@@ -107,7 +107,12 @@ test("the phones", (t) =>
       await shows(phone, CHOICE, "Sending C…");
       await phone.unrouteAll({ behavior: "wait" });
       await shows(phone, CHOICE, ["C", "You chose C. Now look up."]);
-      for (const option of [1, 0]) await choose(spanish, option);
+      await spanish.route(ANSWERS, (route) => route.fulfill({ status: 404, body: "No tunnel" }), {
+        times: 1,
+      });
+      await choose(spanish, 1);
+      await shows(spanish, CHOICE, /^B\|Elegiste B/);
+      await choose(spanish, 0);
       await shows(spanish, CHOICE, /^A\|Elegiste A/);
       await checkScreens("question");
     });
@@ -267,6 +272,33 @@ test("the phones", (t) =>
       await checkScreens("shared");
     });
 
+    await t.test("a loser is told at once, orders once, and can buy a seat that becomes free", async () => {
+      const price = { amount_minor: 4900, currency: "EUR" };
+      const event = { id: "room-raft-lost", name: "Lost", capacity: 1, price, resell_cancelled: true };
+      await shop.call("POST", "/v1/events", event);
+      await shows(phone, "#stock", "Seats: 1. Sold: 0.");
+      // The phones keep reading a room with a free seat, as they do from the front door's cache.
+      const json = await shop.get("/v1/room");
+      for (const page of phones) await page.route("**/v1/room", (route) => route.fulfill({ json }));
+      const winner = await shop.buy(event.id);
+      await Promise.all(phones.map((page) => page.click("#buy")));
+      await shows(spanish, "#answer, #buy", "Agotado. No has pagado nada.");
+      await shows(phone, "#stock, #answer, #buy", "Sold out. You have paid nothing.");
+      await checkScreens("sold-out");
+
+      // A tab that still has the button repeats the order, so the audit counts each loser once.
+      await Promise.all([phone.waitForResponse(PURCHASES), phone.dispatchEvent("#sale form", "submit")]);
+      await phone.reload();
+      await staysAt(phone, "Can you get a seat?");
+      await shows(phone, "#answer, #buy", "Sold out. You have paid nothing.");
+      assert.equal((await shop.audit(event.id)).purchases.sold_out, 2);
+
+      for (const page of phones) await page.unrouteAll({ behavior: "wait" });
+      await shop.call("POST", `/v1/purchases/${winner.id}/cancel`);
+      await phone.click("#buy");
+      await shows(phone, "#seat", "Your seat");
+    });
+
     await t.test("a question replaces the ticket, and the ticket does not come back", async () => {
       await poll("third");
       await shows(phone, "h1", POLL.question);
@@ -290,7 +322,7 @@ test("the phones", (t) =>
       await spanish.close();
     });
 
-    await t.test("without the shop, a ticket is not green", async () => {
+    await t.test("a ticket outlasts a restart, but a new phone gets no sale from before it", async () => {
       await shop.stop();
       await shows(phone, "#notice", NO_SHOP);
       await hasTicket(phone, "", /^Seat \d\|Checking/);
@@ -298,13 +330,21 @@ test("the phones", (t) =>
       await shop.run();
       await hasTicket(phone, "good", /^Seat \d\|was sold once/);
       await shows(phone, "#notice", "");
+      await phone.reload();
+      await hasTicket(phone, "good", /^Seat \d\|was sold once/);
+      const newcomer = await visit("/buy", { viewport: PHONE, prepare: (page) => page.addInitScript(hurry) });
+      await staysAt(newcomer, "You have joined");
+      await newcomer.close();
     });
 
     await t.test("clearing the stage ends the sale and the vote, also if the shop forgets it", async () => {
       const room = await shop.get("/v1/room");
       await shop.call("DELETE", "/v1/stage");
       await shows(phone, "h1", "You have joined");
-      await phone.route("**/v1/room", (route) => route.fulfill({ json: room }));
+      // After a restart, the front door has the last room again, and reports its start as the last clearing.
+      await phone.route("**/v1/room", (route) =>
+        route.fulfill({ json: { ...room, cleared_at: new Date() } }),
+      );
       await staysAt(phone, "You have joined");
       await shop.call("PUT", "/v1/scene", SCENE);
       await shows(phone, "h1", /seat be sold/);

@@ -34,19 +34,11 @@ let sale;
  */
 const failures = {};
 
-/**
- * Moves a stored time forward, and returns it.
- * @param {"newest shown" | "stage cleared"} name
- * @param {number} [time]
- * @returns {number}
- */
-function advance(name, time = 0) {
-  if (time > (recall(name) ?? 0)) remember(name, time);
-  return recall(name) ?? 0;
-}
+/** @type {() => number} */
+const newestShown = () => recall("newest shown") ?? 0;
 
 /** @type {<T extends { since: number }>(thing: T | undefined) => T | undefined} */
-const unlessReplaced = (thing) => (thing && thing.since >= advance("newest shown") ? thing : undefined);
+const unlessReplaced = (thing) => (thing && thing.since >= newestShown() ? thing : undefined);
 
 const currentQuestion = () => unlessReplaced(poll) ?? unlessReplaced(vote);
 
@@ -72,23 +64,25 @@ async function readRoom() {
   const { ok, body: room, words } = await read("/v1/room");
   failures.room = words;
   if (!ok) return show();
-  // A front door that restarts forgets that the stage was cleared.
-  const clearedAt = advance("stage cleared", Date.parse(room.cleared_at));
   const since = Date.parse(room.event?.created_at);
-  if (room.event && since >= clearedAt) {
+  // After a restart, the front door cannot tell whether its last sale has ended. So only the phones that were
+  // still in that sale continue it.
+  if (room.event && (since >= Date.parse(room.cleared_at) || room.event.id === recall("sale"))) {
     const purchase =
       sale && sale.room.event.id === room.event.id
         ? sale.purchase
         : new Purchase(room.event.id, show, readRoom);
     sale = { room, purchase, since };
   } else sale = undefined;
-  await unlessReplaced(sale)?.purchase.refresh();
+  remember("sale", sale?.room.event.id ?? null);
+  await unlessReplaced(sale)?.purchase.refresh(room.event.available > 0);
   show();
 }
 
 function show() {
   if (failures.audience === undefined) return;
-  for (const thing of [poll, vote, sale]) advance("newest shown", thing?.since);
+  const newest = Math.max(...[poll, vote, sale].map((thing) => thing?.since ?? 0));
+  if (newest > newestShown()) remember("newest shown", newest);
   const asked = currentQuestion();
   const offered = unlessReplaced(sale);
   // A question needs only the front door.

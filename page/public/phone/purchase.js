@@ -8,8 +8,8 @@ import { sleep } from "../view.js";
 import { needsRetry, read, recall, remember } from "./device.js";
 
 /**
- * @typedef {{ buyer: string, key: string, id?: string }} Order `id` is that of the purchase, once the shop
- *   has named it
+ * @typedef {{ buyer: string, key: string, id?: string, isSoldOut?: boolean }} Order `id` is that of the
+ *   purchase, once the shop has named it
  */
 
 const RETRY_MIN_MS = 1000;
@@ -19,15 +19,9 @@ const RETRY_MIN_MS = 1000;
  */
 const TIMEOUT_MS = 115_000;
 
-/**
- * Whether the order must be sent again with its key. An error without a slug comes from a proxy or a tunnel,
- * and says nothing about an earlier attempt whose reply was lost.
- * @param {import("./device.js").Reply} reply
- */
-function isUndecided(reply) {
-  const isFromProxy = !reply.ok && !slug(reply);
-  return needsRetry(reply) || isFromProxy || reply.status === 202 || slug(reply) === "purchase-in-progress";
-}
+/** @type {(reply: import("./device.js").Reply) => boolean} Whether to send the order again with its key. */
+const isUndecided = (reply) =>
+  needsRetry(reply) || reply.status === 202 || slug(reply) === "purchase-in-progress";
 
 export class Purchase {
   /** @type {import("./device.js").Reply | undefined} The shop's last answer about the purchase. */
@@ -68,9 +62,17 @@ export class Purchase {
 
   /**
    * Reads the purchase again, because it can be cancelled later. Repeats an order whose outcome is unknown.
+   * @param {boolean} hasSeats whether the last reading of the room had a free seat
    */
-  async refresh() {
+  async refresh(hasSeats) {
     const { order } = this;
+    if (order?.isSoldOut) {
+      // The room is cached, and may be older than the refusal. The event is not.
+      const isFree = hasSeats && (await read(`/v1/events/${this.eventId}`)).body?.available > 0;
+      // The shop stores a refusal under its purchase key, so the next try needs a new one.
+      if (isFree && order.key === this.order?.key) this.order = null;
+      return;
+    }
     if (order && !order.id) this.send(order);
     if (!order?.id) return;
     const reply = await read(`/v1/purchases/${order.id}`);
@@ -80,16 +82,16 @@ export class Purchase {
   }
 
   /** @param {Order} order */
-  async send(order) {
+  async send({ buyer, key, id }) {
     if (this.isSending) return;
-    const body = { buyer: order.buyer, items: [{ event_id: this.eventId, quantity: 1 }], card: "card_ok" };
+    const body = { buyer, items: [{ event_id: this.eventId, quantity: 1 }], card: "card_ok" };
     const post = () =>
       ask("POST", "/v1/purchases", {
-        headers: { "idempotency-key": order.key },
+        headers: { "idempotency-key": key },
         body,
         timeoutMs: TIMEOUT_MS,
       });
-    this.order = order;
+    this.order = { buyer, key, id };
     this.isSending = true;
     this.failure = "";
     this.onChange();
@@ -100,12 +102,13 @@ export class Purchase {
       await sleep(Math.max(reply.retryAfterMs, RETRY_MIN_MS));
       reply = await post();
     }
-    // A refusal is stored under its purchase key. If a seat becomes free, the next try needs a new one.
-    this.order = reply.ok ? { ...order, id: reply.body.id } : null;
+    // A sold-out order is kept until a seat is free, so that the audit counts this buyer once.
+    if (slug(reply) === "sold-out") this.order = { buyer, key, isSoldOut: true };
+    else this.order = reply.ok ? { buyer, key, id: reply.body.id } : null;
     this.reply = reply;
     this.isSending = false;
     this.isBackingOff = false;
-    if (reply.ok) this.onChange();
+    this.onChange();
     this.onOutcome();
   }
 }

@@ -42,7 +42,8 @@ export function showSale(room, purchase, isCurrent) {
   const stock =
     t("Seats: {0}. Sold: {1}.", capacity, sold) + (oversold ? ` ${t("Oversold: {0}.", oversold)}` : "");
   const [words, canBuy] = describe(room, purchase);
-  say(find("#stock"), isCurrent ? stock : "");
+  const contradictsRefusal = purchase.order?.isSoldOut && sold < capacity;
+  say(find("#stock"), isCurrent && !contradictsRefusal ? stock : "");
   say(find("#answer"), words);
   form.hidden = !canBuy;
   form.onsubmit = (submit) => {
@@ -60,15 +61,14 @@ export function showSale(room, purchase, isCurrent) {
 function describe({ event }, { reply, order, isSending, isBackingOff }) {
   const status = reply?.ok && reply.body.status;
   const hasSeats = event.available > 0;
+  const soldOut = t("Sold out. You have paid nothing.");
+  if (order?.isSoldOut) return [soldOut, false];
   if (isBackingOff) return [t("The shop is busy. Please wait: this page will try again for you."), false];
   if (isSending || status === "pending" || (order && !reply)) return [t("Buying…"), false];
   if (status) return [t("Your purchase was cancelled."), hasSeats];
   if (reply && slug(reply) !== "sold-out") return [reply.words, hasSeats && !order];
   if (hasSeats) return ["", true];
-  return [
-    t(event.held ? "All seats are reserved. One may become free again." : "Sold out. You have paid nothing."),
-    false,
-  ];
+  return [event.held ? t("All seats are reserved. One may become free again.") : soldOut, false];
 }
 
 /** @type {(room: Room, purchase: Completed, isCurrent: boolean) => void} */
