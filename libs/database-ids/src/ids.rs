@@ -48,7 +48,8 @@ impl fmt::Display for Ids {
 }
 
 pub(crate) fn service_of(id: &str) -> &str {
-    id.split('-').next().unwrap_or(id)
+    // Each call and response gets here a dozen times, and `split` is slow to start.
+    &id[..id.bytes().position(|byte| byte == b'-').unwrap_or(id.len())]
 }
 
 /// Why the databases do not belong together. Its text says what to do.

@@ -8,19 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use axum::Router;
-use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue};
-use axum::middleware::map_request_with_state;
-use axum::response::Response;
 use futures::future::{BoxFuture, join_all, ready};
 use parking_lot::Mutex;
 use service_db::{Db, with_reader, with_writer};
 use service_kit::peer::CallCheck;
-use service_kit::service::around;
+use service_kit::service::RequestCheck;
 use service_kit::{HttpService, Peer, Problem, ServiceArgs};
 use tokio_util::sync::CancellationToken;
-use utoipa::openapi::OpenApi;
 
 use crate::ids::{HEADER, Ids, Mismatch, last_reported, service_of};
 
@@ -74,22 +69,11 @@ impl Partners {
         })))
     }
 
-    /// Builds the service's router with the check: it is not ready during a mismatch, and rejects requests.
-    pub fn protect(&self, service: HttpService, (routes, document): (Router, OpenApi)) -> Router {
-        let routes = routes.route_layer(map_request_with_state(self.clone(), check_request));
-        let partners = self.clone();
-        let add_header = move |_: &mut Request| {
-            let partners = partners.clone();
-            move |mut response: Response| {
-                partners.add_headers(response.headers_mut());
-                response
-            }
-        };
-        service
-            .ready_if("database ids", self.clone(), |partners| ready(partners.last_comparison()))
-            .router((routes, document))
-            // The health checks have the header, too.
-            .layer(around(add_header))
+    /// Adds the check to a service: it is not ready during a mismatch, and rejects requests.
+    pub fn protect(&self, service: HttpService) -> HttpService {
+        let service =
+            service.ready_if("database ids", self.clone(), |partners| ready(partners.last_comparison()));
+        service.checked_with(self.clone())
     }
 
     /// Compares the ids with those of the services that this one calls. Returns a task that repeats this.
@@ -129,7 +113,8 @@ impl Partners {
     }
 
     /// Checks a partner's ids. Before a write, it also stores the partner's id, if that is new.
-    async fn meet(&self, theirs: &Ids, is_write: bool) -> Result<(), Problem> {
+    async fn meet(&self, headers: &HeaderMap, is_write: bool) -> Result<(), Problem> {
+        let Some(theirs) = &Ids::from_headers(headers) else { return Ok(()) };
         let service = service_of(&theirs.own);
         let known = self.known();
         if let Some(mismatch) = Mismatch::between(&[&known.ids, theirs]) {
@@ -173,23 +158,22 @@ impl CallCheck for Partners {
     }
 
     fn check<'a>(&'a self, response: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>> {
-        Box::pin(async move {
-            let Some(callee) = Ids::from_headers(response) else { return Ok(()) };
-            self.meet(&callee, is_write).await
-        })
+        Box::pin(self.meet(response, is_write))
     }
 }
 
-/// Rejects a request from a mismatched caller, and every write while the callees do not match.
-async fn check_request(State(partners): State<Partners>, request: Request) -> Result<Request, Problem> {
-    let is_write = !request.method().is_safe();
-    if is_write {
-        partners.last_comparison()?;
+impl RequestCheck for Partners {
+    /// Rejects a request from a mismatched caller, and every write while the callees do not match.
+    fn check<'a>(&'a self, request: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>> {
+        match self.last_comparison() {
+            Err(mismatch) if is_write => Box::pin(ready(Err(mismatch.into()))),
+            _ => CallCheck::check(self, request, is_write),
+        }
     }
-    if let Some(caller) = Ids::from_headers(request.headers()) {
-        partners.meet(&caller, is_write).await?;
+
+    fn add_headers(&self, response: &mut HeaderMap) {
+        CallCheck::add_headers(self, response);
     }
-    Ok(request)
 }
 
 impl Known {

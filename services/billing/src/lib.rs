@@ -95,7 +95,7 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
         .ready_if("locks", guards.clone(), Guards::ready)
         .calls(payments.gateway.clone())
         .with_long_bodies(&["/v1/captures", "/v1/audit-records"]);
-    let router = partners.protect(http, http::routes().with_state(state).split_for_parts());
+    let router = partners.protect(http).router(http::routes().with_state(state).split_for_parts());
 
     // Start the background work.
     let partner_watch = tokio::spawn(partners.watch(vec![payments.gateway.clone()], shutdown.clone()).await);

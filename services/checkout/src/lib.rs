@@ -165,7 +165,7 @@ fn build_router(config: &Config, checkout: &Checkout, partners: &Partners) -> Ro
         .ready_if("locks", checkout.guards.clone(), Guards::ready)
         .calls(checkout.inventory.clone())
         .calls(checkout.billing.clone());
-    partners.protect(service, http::routes().with_state(checkout.clone()).split_for_parts())
+    partners.protect(service).router(http::routes().with_state(checkout.clone()).split_for_parts())
 }
 
 /// Renews this process's leases (*claims*) on its purchases, because a lock wait can outlast a lease. One

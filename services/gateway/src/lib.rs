@@ -47,7 +47,7 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
         .faults(faults)
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
         .with_long_bodies(&["/v1/captures/many", "/v1/ledger/lookup"]);
-    let router = partners.protect(http, http::routes().with_state(state).split_for_parts());
+    let router = partners.protect(http).router(http::routes().with_state(state).split_for_parts());
 
     let partner_watch = tokio::spawn(partners.watch(Vec::new(), shutdown.clone()).await);
     let running = service_kit::serve(listener, router, service.hosts, shutdown).also(partner_watch);

@@ -91,7 +91,7 @@ async fn start_instance(
         .faults(inventory.faults.clone())
         .ready_if("database", store.clone(), |store| async move { store.db.ping().await })
         .ready_if("locks", guards.clone(), Guards::ready);
-    let router = partners.protect(http, http::routes().with_state(state).split_for_parts());
+    let router = partners.protect(http).router(http::routes().with_state(state).split_for_parts());
 
     let tasks = inventory.tasks.clone();
     // Every instance runs the expiry worker. A conditional update ensures that only one ends each hold.

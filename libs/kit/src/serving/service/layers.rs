@@ -5,7 +5,7 @@
 //! and turn a panic into a 500.
 
 use std::{
-    future, io,
+    fmt, future, io,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -15,10 +15,11 @@ use axum::{
     body::{Body, Bytes, HttpBody as _},
     error_handling::HandleErrorLayer,
     extract::{MatchedPath, Request, State},
-    http::{HeaderName, HeaderValue, Method, StatusCode},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Response},
 };
+use futures::future::BoxFuture;
 use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
 use tower_http::{catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer};
 use tracing::{Level, Span, field::Empty};
@@ -48,13 +49,33 @@ pub(super) struct Layers {
     pub(super) in_flight_max: usize,
     /// The routes that accept bodies of up to [`LIST_LEN_MAX`] bytes.
     pub(super) long_body_routes: &'static [&'static str],
+    pub(super) check: Option<Arc<dyn RequestCheck>>,
+}
+
+/// A service's own check of its callers. It runs within the common layers, because each further axum layer
+/// costs a clone of all inner ones per request.
+pub trait RequestCheck: fmt::Debug + Send + Sync {
+    /// Runs before each of the service's own handlers. An error becomes the response.
+    fn check<'a>(&'a self, request: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>>;
+
+    /// Adds headers to each response, including those of the health checks.
+    fn add_headers(&self, response: &mut HeaderMap);
+}
+
+/// What [`check_and_buffer`] needs.
+#[derive(Clone)]
+struct Admission {
+    service: &'static str,
+    long_body_routes: &'static [&'static str],
+    check: Option<Arc<dyn RequestCheck>>,
 }
 
 impl Layers {
     pub(super) fn apply_to(self, routes: Router) -> Router {
-        let Self { service, instance, metrics, faults, in_flight_max, long_body_routes } = self;
+        let Self { service, instance, metrics, faults, in_flight_max, long_body_routes, check } = self;
         let served_by = served_by(&instance);
         let metrics = Arc::new(metrics);
+        let admission = Admission { service, long_body_routes, check: check.clone() };
 
         let reject_overload = {
             let metrics = metrics.clone();
@@ -74,10 +95,10 @@ impl Layers {
 
         let stack = ServiceBuilder::new()
             .layer(around(move |request| inject_faults(faults.clone(), request)))
-            .layer(around(add_problem_instance))
+            .layer(around(move |request| complete_response(check.clone(), request)))
             // Before the limit: a client that sends its body slowly must not count among the requests in
             // progress.
-            .layer(from_fn_with_state((service, long_body_routes), check_and_buffer))
+            .layer(from_fn_with_state(admission, check_and_buffer))
             .layer(HandleErrorLayer::new(reject_overload))
             .load_shed()
             // `concurrency_limit` would limit each route separately. A permit is released when the handler
@@ -116,16 +137,25 @@ fn lost_reply() -> Response {
     Response::new(Body::from_stream(failing_body))
 }
 
-/// Adds the path of the request to a problem.
-pub(super) fn add_problem_instance(request: &mut Request) -> impl FnOnce(Response) -> Response + use<> {
+/// Adds the path of the request to a problem, and the headers of `check` to any response.
+pub(super) fn complete_response(
+    check: Option<Arc<dyn RequestCheck>>,
+    request: &Request,
+) -> impl FnOnce(Response) -> Response + use<> {
     let uri = request.uri().clone();
-    move |response| problem::add_instance(response, uri.path())
+    move |response| {
+        let mut response = problem::add_instance(response, uri.path());
+        if let Some(check) = check {
+            check.add_headers(response.headers_mut());
+        }
+        response
+    }
 }
 
-/// Rejects a request that is meant for another service. Buffers the whole body, within its size and time
-/// limits.
+/// Rejects a request that is meant for another service, or fails the service's own check. Buffers the whole
+/// body, within its size and time limits.
 async fn check_and_buffer(
-    State((service, long_body_routes)): State<(&'static str, &'static [&'static str])>,
+    State(Admission { service, long_body_routes, check }): State<Admission>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
@@ -142,6 +172,11 @@ async fn check_and_buffer(
         if let Some(slot) = request.extensions().get::<Arc<Slot>>() {
             slot.work();
         }
+    }
+    if let Some(check) = check
+        && request.extensions().get::<MatchedPath>().is_some()
+    {
+        check.check(request.headers(), !request.method().is_safe()).await?;
     }
     Ok(next.run(request).await)
 }

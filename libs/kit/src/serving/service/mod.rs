@@ -25,7 +25,8 @@ use serde_json::json;
 use utoipa::openapi::{OpenApi, RefOr};
 
 pub use self::around::around;
-use self::layers::{Layers, add_problem_instance};
+pub use self::layers::RequestCheck;
+use self::layers::{Layers, complete_response};
 use crate::{
     experiments::faults::Faults,
     observing::metrics::{Format, Metrics, Sample},
@@ -49,6 +50,7 @@ pub struct HttpService {
     in_flight_max: usize,
     long_body_routes: &'static [&'static str],
     docs_path: &'static str,
+    check: Option<Arc<dyn RequestCheck>>,
 }
 
 impl HttpService {
@@ -63,6 +65,7 @@ impl HttpService {
             in_flight_max: IN_FLIGHT_MAX_DEFAULT,
             long_body_routes: &[],
             docs_path: "/openapi.json",
+            check: None,
         }
     }
 
@@ -127,10 +130,25 @@ impl HttpService {
         self
     }
 
+    /// Applies `check` to each request.
+    pub fn checked_with(mut self, check: impl RequestCheck + 'static) -> Self {
+        self.check = Some(Arc::new(check));
+        self
+    }
+
     /// Builds the router: the service's own routes behind the middleware, plus the common endpoints.
     pub fn router(self, (routes, openapi): (Router, OpenApi)) -> Router {
-        let Self { name, instance, metrics, faults, checks, in_flight_max, long_body_routes, docs_path } =
-            self;
+        let Self {
+            name,
+            instance,
+            metrics,
+            faults,
+            checks,
+            in_flight_max,
+            long_body_routes,
+            docs_path,
+            check,
+        } = self;
         let layers = Layers {
             service: name,
             instance: instance.as_str().into(),
@@ -138,6 +156,7 @@ impl HttpService {
             faults: faults.clone().unwrap_or_else(Faults::disabled),
             in_flight_max,
             long_body_routes,
+            check: check.clone(),
         };
 
         let healthz_body = json!({
@@ -159,7 +178,7 @@ impl HttpService {
             )
             .merge(faults.map_or_else(Router::new, |faults| faults.routes()))
             .method_not_allowed_fallback(method_not_allowed)
-            .layer(around(add_problem_instance))
+            .layer(around(move |request| complete_response(check.clone(), request)))
             .layer(layers::served_by(&instance));
 
         let routes = routes
