@@ -5,7 +5,7 @@
 //! ordinary request, the observer only measures and counts. In a demonstration, it also stops the request at
 //! breakpoints for the *presenter* (the person who demonstrates the shop), and injects faults.
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, SubsecRound as _, Utc};
 use service_kit::{Faults, Problem};
 use ticketing_types::stepping::Step;
 use ticketing_types::{CallContext, SectionTimings};
@@ -57,7 +57,8 @@ impl<'a> Observer<'a> {
     /// Remembers a stock read for [`Observer::timings`], and reaches the breakpoint after the read.
     pub async fn after_read(&mut self, entry: &mut Entry, read: Step) {
         if let Step::ReadStock { available, .. } = read {
-            self.read_at = Some(Utc::now());
+            // Inventory stores microseconds, and a retry must report the same time.
+            self.read_at = Some(Utc::now().trunc_subsecs(6));
             self.available_read = Some(available);
         }
         self.breakpoint_with_sql(entry, read).await;

@@ -68,7 +68,7 @@ impl Inventory {
 
             // 4. Write. `entry.rule` says whether the write checks that the read is still true.
             let expires_at = now() + request.ttl().unwrap_or(self.settings.hold_ttl);
-            let hold = request.hold(price, expires_at);
+            let hold = request.hold(price, expires_at, observer.timings(&entry));
             let write = self.store.write_hold(entry.rule, request, &hold, &cart, transaction).await?;
             observer.after_write(&mut entry, &write).await;
 

@@ -53,7 +53,7 @@ impl Inventory {
         if !matches_stored_hold(&request.body, &hold, &lines) {
             return Err(InventoryError::HoldMismatch);
         }
-        Ok(request.hold(hold.amount, hold.expires_at))
+        Ok(request.hold(hold.amount, hold.expires_at, hold.read.into()))
     }
 }
 

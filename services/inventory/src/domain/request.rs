@@ -32,13 +32,7 @@ impl HoldRequest {
         self.body.ttl_ms.map(|ttl| Duration::from_millis(ttl.get().into()))
     }
 
-    pub(super) fn hold(&self, amount: Money, expires_at: DateTime<Utc>) -> HoldView {
-        HoldView {
-            id: self.id.clone(),
-            items: self.body.items.clone(),
-            amount,
-            expires_at,
-            timings: SectionTimings::default(),
-        }
+    pub(super) fn hold(&self, amount: Money, expires_at: DateTime<Utc>, timings: SectionTimings) -> HoldView {
+        HoldView { id: self.id.clone(), items: self.body.items.clone(), amount, expires_at, timings }
     }
 }

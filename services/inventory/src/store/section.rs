@@ -16,7 +16,7 @@ use service_db::{ConditionalWrite, NewRow, Tx, is_serialization_failure, with_re
 use ticketing_types::inventory::HoldView;
 use ticketing_types::{EventId, HoldTtlMs};
 
-use super::{Store, now};
+use super::{Store, StoredRead, now};
 use crate::domain::cart::CartEvent;
 use crate::domain::request::HoldRequest;
 
@@ -191,6 +191,7 @@ fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
 /// Returns the row of a hold, and one for each line of its cart.
 fn hold_rows(new_hold: NewHold<'_>) -> Vec<NewRow> {
     let NewHold { rule, request, hold } = new_hold;
+    let read = StoredRead::from(hold.timings);
     let row = NewRow::of("hold")
         .set("hold_id", hold.id.as_str())
         .set("status", "placed")
@@ -201,7 +202,11 @@ fn hold_rows(new_hold: NewHold<'_>) -> Vec<NewRow> {
         .set("strategy", request.strategy.name())
         .set("fencing_token", rule.fencing_token())
         .set("created_at", now())
-        .set("expires_at", hold.expires_at);
+        .set("expires_at", hold.expires_at)
+        .set("available_read", read.available_read)
+        .set("lock_wait_us", read.lock_wait_us)
+        .set("read_at_us", read.read_at_us)
+        .set("written_at_us", read.written_at_us);
     let lines = hold.items.lines().iter().zip(1_u32..).map(|(line, number)| {
         NewRow::of("hold_item")
             .set("hold_id", hold.id.as_str())

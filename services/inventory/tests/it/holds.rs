@@ -68,9 +68,12 @@ testkit::for_each_engine! {
             let first = shop.place(0, &id, &order, strategy).await;
             let first = first.is(201).body;
 
-            // Only the timings may differ.
+            // A retry reports the same read. Only what the section measured after its insert may differ.
             let mut retry = shop.place(1, &id, &order, strategy).await.is(200).body;
-            retry["timings"] = first["timings"].clone();
+            assert!(retry["timings"]["written_at"].is_string(), "{retry}");
+            for measured_later in ["section_ms", "written_at"] {
+                retry["timings"][measured_later] = first["timings"][measured_later].clone();
+            }
             assert_eq!(retry, first, "{strategy}");
 
             // The same id with another buyer, quantity or TTL is not a retry.
