@@ -76,7 +76,7 @@ export class Lane {
   /** Adds the sales of this event. After a reconnection, the server sends some of them again. */
   add(sales) {
     for (const sale of sales) {
-      const key = `${sale.written_us} ${sale.buyer}`;
+      const key = `${sale.short_id} ${sale.buyer}`;
       if (sale.event_id !== this.eventId || this.sales.has(key)) continue;
       this.sales.set(key, sale);
       this.move();

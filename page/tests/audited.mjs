@@ -4,6 +4,9 @@ import assert from "node:assert/strict";
 import { shows } from "./browser.mjs";
 import { eventually } from "./shop.mjs";
 
+/** A figure per ticket whose seat is known: on a seat, in a pile, or among those who share a small seat. */
+export const SEATED = ":is(.taken, .pile > g, .standing > .bad > g > g)";
+
 /** Checks the half that shows the newest round of a strategy. Returns the audit. */
 export async function checkLane(shop, page, strategy) {
   const round = (await shop.rounds()).find(({ request }) => request.strategy === strategy);
@@ -20,11 +23,7 @@ export async function checkLane(shop, page, strategy) {
   await shows(page, `${lane} .status`, isKept ? /^Every ticket has its own seat/ : broken);
   await eventually(async () => {
     const count = (selector) => page.locator(`${lane} ${selector}`).count();
-    // Each ticket is one figure: on a seat, in a pile, or among those whose seat is not known.
-    assert.deepEqual(
-      [await count(".seat"), await count(":is(.taken, .pile > g, .standing .ochre > g > g)")],
-      [audit.capacity, audit.sold],
-    );
+    assert.deepEqual([await count(".seat"), await count(SEATED)], [audit.capacity, audit.sold]);
     const finding = await page.textContent(`${lane} .finding`);
     assert.equal(parseInt(finding) || 0, audit.oversold || (await count(".shared")), finding);
   });

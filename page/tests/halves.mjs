@@ -67,6 +67,14 @@ const CASES = [
     hall(10, [0, 0, 30], "bad", { sold: 100 }),
     /^90 tickets too many 100 70 sold, seat not known \? \? 30× \?/,
   ],
+  [
+    hall(30, [], "bad", { sales: times(20, { buyer: "Ana", tickets: 1 }), sold: 20 }),
+    /^A promise is broken 20 20 sold, seat not known( \?){30}$/,
+  ],
+  [
+    hall(2, [], "bad", { sales: times(3, { buyer: "Ana", tickets: 1 }), sold: 3, isSafe: true }),
+    /^1 ticket too many 3 1 sold, seat not known$/,
+  ],
   [hall(10, [], "good", { sold: 10 }), /^One ticket per seat 10$/],
   [
     hall(

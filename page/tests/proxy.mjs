@@ -5,7 +5,7 @@ import { createServer, request } from "node:http";
 
 /**
  * Starts a proxy that ends with the test `t`. Set its `target` to the shop's URL.
- * While it `buffers`, it forwards an answer only when that has ended.
+ * While it `buffers`, it forwards an answer only when that has ended. `disconnect` closes its connections.
  */
 export async function startProxy(t, { host = "localhost", prefix = "", buffers = false }) {
   const proxy = { buffers };
@@ -29,5 +29,8 @@ export async function startProxy(t, { host = "localhost", prefix = "", buffers =
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
-  return Object.assign(proxy, { url: `http://${host}:${server.address().port}${prefix}` });
+  return Object.assign(proxy, {
+    url: `http://${host}:${server.address().port}${prefix}`,
+    disconnect: () => server.closeAllConnections(),
+  });
 }

@@ -2,8 +2,8 @@
 // draws the seats.
 //
 // A purchase reads how many seats are free, and takes the seat with this number. So two purchases that read
-// the same number took the same seat. The front door keeps only the last 2000 sales, so the audit may count
-// tickets whose seat is not known.
+// the same number took the same seat. A ticket whose read is not known stands beside the seats, unless the
+// strategy or the audit rules out a shared seat.
 
 import { nameOf, t } from "../words.js";
 import { group, moved, paragraph } from "./draw.js";
@@ -49,19 +49,13 @@ export function drawHall({
 }) {
   const seen = sales.reduce((sum, { tickets }) => sum + tickets, 0);
   const count = sold ?? seen;
-  const missing = Math.max(count - seen, 0);
-  const isKept = verdict === "good";
-  // A good verdict is the evidence that each missing sale has a seat of its own.
-  const seats = seatBuyers(
-    capacity,
-    isKept ? [...sales, { buyer: "", tickets: missing }] : sales,
-    isSafe || isKept,
-  );
+  const missing = { buyer: "", tickets: Math.max(count - seen, 0) };
+  const seats = seatBuyers(capacity, [...sales, missing], isSafe || verdict === "good");
   const shared = seats.filter((buyers) => buyers.length > 1);
   const look = count > capacity || shared.length ? "bad" : verdict;
 
   const isLarge = capacity <= LARGE_SEATS_MAX;
-  const unplaced = isKept ? 0 : missing;
+  const unplaced = seen + missing.tickets - seats.flat().length;
   const sharing = isLarge ? 0 : shared.flat().length;
   const standing = [
     {
@@ -111,7 +105,7 @@ export function drawHall({
 }
 
 /**
- * Returns the names of the buyers of each seat.
+ * Returns the names of the buyers of each seat, without those whose seat is not known.
  * @param {number} capacity
  * @param {Sale[]} sales
  * @param {boolean} isSafe then two purchases read the same number only if a seat became free again between
@@ -123,10 +117,10 @@ export function seatBuyers(capacity, sales, isSafe) {
   const seats = Array.from({ length: capacity }, () => []);
   for (const { buyer, tickets, available_read: read } of sales) {
     for (let ticket = 0; ticket < tickets; ticket++) {
-      // `atomic` reads no number. Its purchases get the next free seat.
       const wanted = read ? seats[capacity - read + ticket] : undefined;
-      const seat =
-        !wanted || (isSafe && wanted.length) ? (seats.find((buyers) => !buyers.length) ?? wanted) : wanted;
+      // If no seat is sold twice, any free one will do, as for `atomic`, which reads no number.
+      const free = isSafe && wanted?.length !== 0 ? seats.find((buyers) => !buyers.length) : undefined;
+      const seat = free ?? wanted;
       seat?.push(nameOf(buyer));
     }
   }

@@ -8,7 +8,7 @@ import { tabStorage } from "../storage.js";
 import { connect } from "../stream.js";
 
 /**
- * @typedef {import("../pictures/hall.js").Sale & { event_id: string, written_us: number }} Sale
+ * @typedef {import("../pictures/hall.js").Sale & { event_id: string, short_id: string }} Sale
  * @typedef {{ id: string, answered: number, tally: number[] | null }} Answers
  */
 
@@ -47,7 +47,7 @@ export const feed = {
 
 /** @param {Sale[]} newer */
 function addSales(newer) {
-  for (const sale of newer) sales.set(`${sale.written_us} ${sale.buyer}`, sale);
+  for (const sale of newer) sales.set(`${sale.event_id} ${sale.short_id} ${sale.buyer}`, sale);
   for (const key of [...sales.keys()].slice(0, -SALES_MAX)) sales.delete(key);
 }
 

@@ -1,6 +1,6 @@
 //! The public purchase routes: documents them for OpenAPI, and proxies their requests to checkout.
 //!
-//! A new sale (a 201 response) is also reported to the stage, which holds the state of the presenter's page.
+//! A sale (a 201 response) is also reported to the stage, which holds the state of the presenter's page.
 
 use axum::Router;
 use axum::body::{Bytes, to_bytes};
@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
 use service_kit::{Outgoing, Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
-use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
+use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, LOCK_STRATEGY};
 use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
 use ticketing_types::{Cart, IdempotencyKey, PurchaseId};
 
@@ -68,10 +68,11 @@ pub(super) async fn buy(
     };
     let (head, body) = buffer_response(ignored.attach_to(response)).await?;
 
-    // Show a new sale on the pages. A replayed response is not a new sale.
-    let is_new_sale = head.status == StatusCode::CREATED && !head.headers.contains_key(IDEMPOTENT_REPLAYED);
-    if is_new_sale && let Ok(purchase) = serde_json::from_slice(&body) {
-        stage.show_sale(&purchase, key.as_ref());
+    // Show the sale on the pages. A replay counts too, because the first response may have been lost.
+    if head.status == StatusCode::CREATED
+        && let Ok(purchase) = serde_json::from_slice(&body)
+    {
+        stage.show_sale(purchase, key);
     }
 
     // Record whether the event's queue is full or the event is sold out, for load shedding.

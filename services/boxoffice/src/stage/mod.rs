@@ -19,12 +19,12 @@ mod workers;
 use std::collections::BTreeMap;
 
 use service_kit::Problem;
-use ticketing_types::checkout::PurchaseView;
 use ticketing_types::{Cart, IdempotencyKey};
 use tokio::sync::MutexGuard;
 
 pub(crate) use self::domain::pages::{ForPage, Owner};
 pub(crate) use self::domain::room::strategies as room_strategies;
+use self::domain::sales::Sale;
 pub(crate) use self::http::routes;
 pub(crate) use self::state::Stage;
 
@@ -34,8 +34,8 @@ impl Stage {
         self.scenes.admit(cart)
     }
 
-    /// Shows a completed purchase on all pages.
-    pub(crate) fn show_sale(&self, purchase: &PurchaseView, key: Option<&IdempotencyKey>) {
+    /// Shows a completed purchase on all pages, unless they already have it.
+    pub(crate) fn show_sale(&self, purchase: Sale, key: Option<IdempotencyKey>) {
         self.sales.add(purchase, key);
     }
 

@@ -6,7 +6,7 @@ use service_kit::Running;
 
 use super::feed;
 use super::state::Stage;
-use super::workers::page_faults;
+use super::workers::{page_faults, sales};
 
 /// How long the shutdown waits for a round of simulated buyers to end.
 const ROUND_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
@@ -16,9 +16,10 @@ impl Stage {
     pub(crate) fn start_workers(self, front_door: Running) -> Running {
         let feed = tokio::spawn(feed::run(self.clone()));
         let scenes = tokio::spawn(self.clone().run_scenes());
+        let sales = tokio::spawn(sales::watch_room(self.clone()));
         let faults = tokio::spawn(self.clone().disarm_abandoned_faults());
         let drain_rounds = async move { self.rounds.tasks.drain(ROUND_DRAIN_TIMEOUT).await };
-        front_door.also(feed).also(scenes).also(faults).finally(drain_rounds)
+        front_door.also(feed).also(scenes).also(sales).also(faults).finally(drain_rounds)
     }
 
     /// Drives the purchases that the presenter runs step by step.

@@ -69,12 +69,13 @@ impl Deref for Stage {
 impl Stage {
     /// Creates an empty stage. The buyers of its rounds buy from `shop`, which is this front door.
     pub(crate) fn new(app: AppState, shop: Shop) -> Self {
+        let sales = Sales::default();
         Self(Arc::new(Inner {
-            rounds: Rounds::new(shop, app.clone()),
+            rounds: Rounds::new(shop, app.clone(), sales.clone()),
+            room: Room::default(),
+            sales,
             app,
             lab: watch::Sender::default(),
-            sales: Sales::default(),
-            room: Room::default(),
             scenes: Scenes::default(),
             audience: Mutex::default(),
             cleared_at: watch::Sender::default(),

@@ -10,17 +10,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 use ticketing_types::PurchaseId;
-use ticketing_types::checkout::PurchaseView;
 use ticketing_types::inventory::EventView;
 use utoipa::ToSchema;
+
+use super::sales::Sale;
 
 /// The audience's sale. It is public, so it omits purchase ids.
 #[derive(Debug, Clone, Serialize, ToSchema)]
 pub(crate) struct RoomView {
     /// The newest room. Null if there is none, or if the stage was cleared after it was created.
     pub(crate) event: Option<EventView>,
-    /// When the stage was last cleared.
-    pub(crate) cleared_at: Option<DateTime<Utc>>,
+    /// When the stage was last cleared, or else when the front door started. An older `event` may be over.
+    pub(crate) cleared_at: DateTime<Utc>,
     /// When this snapshot was started.
     pub(crate) read_at: DateTime<Utc>,
     /// Whether the room's strategy guarantees that no seat is sold twice.
@@ -59,15 +60,13 @@ impl Tally {
     }
 
     /// Counts a purchase that received tickets.
-    pub(crate) fn add(&mut self, room: &EventView, purchase: PurchaseView) {
-        self.purchases.insert(purchase.id.clone());
+    pub(crate) fn add(&mut self, room: &EventView, sale: &Sale) {
+        self.purchases.insert(sale.id.clone());
 
-        let lines = purchase.items.lines();
-        let in_room = lines.iter().filter(|line| line.event_id == room.id);
-        let quantity: i64 = in_room.map(|line| i64::from(line.quantity.get())).sum();
+        let quantity = sale.tickets_of(&room.id);
         self.tickets += quantity;
 
-        if let Some(free_seats) = free_seats_read(room, &purchase) {
+        if let Some(free_seats) = sale.available_read(&room.id) {
             for ticket in 1..=quantity {
                 let seat = room.capacity - free_seats + ticket;
                 *self.sales_by_seat.entry(seat).or_default() += 1;
@@ -80,13 +79,4 @@ impl Tally {
         let seats = self.sales_by_seat.iter().map(|(&number, &times)| Seat { number, times });
         seats.filter(|seat| seat.times > 1).collect()
     }
-}
-
-/// Returns how many free seats of the room a purchase has read, if that is known.
-///
-/// A purchase reports one such number. If its cart has several events, the number belongs to the event
-/// whose id comes first in sorted order.
-fn free_seats_read(room: &EventView, purchase: &PurchaseView) -> Option<i64> {
-    let reported_event = purchase.items.lines().iter().map(|line| &line.event_id).min()?;
-    if *reported_event == room.id { purchase.timings.available_read } else { None }
 }

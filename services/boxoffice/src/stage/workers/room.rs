@@ -8,30 +8,34 @@
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
-use serde::Deserialize;
 use service_kit::Problem;
-use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::inventory::{EventList, EventView};
-use ticketing_types::{EventId, PurchaseId, Strategy};
+use ticketing_types::{EventId, Strategy};
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
+use super::sales;
 use crate::stage::domain::room::{self, PREFIX};
 use crate::stage::domain::tally::{RoomView, Tally};
 use crate::state::AppState;
-use crate::upstream::RECORDS_LEN_MAX;
 
 const CACHE_TTL: Duration = Duration::from_millis(500);
 /// The timeout for the call to inventory, and for all calls to checkout together. The next refresh continues
 /// an interrupted count.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Counting stops once a room has sold more tickets than this.
-const TICKETS_MAX: i64 = 2000;
+pub(super) const TICKETS_MAX: i64 = 2000;
 
 /// The cached snapshot. It stays locked during a refresh, so that concurrent requests share the result.
-#[derive(Default)]
 pub(crate) struct Room {
     cache: Mutex<Cache>,
+    started_at: DateTime<Utc>,
+}
+
+impl Default for Room {
+    fn default() -> Self {
+        Self { cache: Mutex::default(), started_at: Utc::now() }
+    }
 }
 
 #[derive(Default)]
@@ -66,7 +70,7 @@ impl Room {
             return snapshot.view.clone();
         }
 
-        let view = cache.refresh(state, cleared_at).await;
+        let view = cache.refresh(state, cleared_at, self.started_at).await;
         cache.snapshot = Some(Snapshot { view: view.clone(), finished_at: Instant::now(), cleared_at });
         view
     }
@@ -78,6 +82,7 @@ impl Cache {
         &mut self,
         state: &AppState,
         cleared_at: Option<DateTime<Utc>>,
+        started_at: DateTime<Utc>,
     ) -> Result<RoomView, Problem> {
         let read_at = Utc::now();
         let event = fetch_current_room(state, cleared_at).await?;
@@ -102,7 +107,7 @@ impl Cache {
         let strategy = self.event_id.as_ref().and_then(room::strategy);
         Ok(RoomView {
             event,
-            cleared_at,
+            cleared_at: cleared_at.unwrap_or(started_at),
             read_at,
             is_protected: strategy.is_some_and(Strategy::never_oversells),
             counted: self.tally.tickets,
@@ -130,25 +135,9 @@ async fn fetch_current_room(
 /// Adds the purchases that got tickets since the last count. Cancelled ones count too, because this runs only
 /// while no seat has gone back on sale.
 async fn count_new_purchases(state: &AppState, room: &EventView, tally: &mut Tally) -> Result<(), Problem> {
-    #[derive(Deserialize)]
-    struct Records {
-        purchases: Vec<Record>,
-    }
-    #[derive(Deserialize)]
-    struct Record {
-        id: PurchaseId,
-        status: PurchaseStatus,
-    }
-
-    let checkout = &state.checkout().peer;
-    // This runs twice a second during a sale, so it must not search the carts of all events.
-    let call = checkout.get(format!("/v1/audit-records/{}?listed_only=true", room.id));
-    let records = call.response_len_max(RECORDS_LEN_MAX).send::<Records>().await?.body;
-    for Record { id, status } in records.purchases {
-        let got_tickets = matches!(status, PurchaseStatus::Completed | PurchaseStatus::Cancelled);
-        if got_tickets && !tally.contains(&id) {
-            let purchase = checkout.get(format!("/v1/purchases/{id}")).send().await?.body;
-            tally.add(room, purchase);
+    for id in sales::list(state, &room.id).await? {
+        if !tally.contains(&id) {
+            tally.add(room, &sales::fetch(state, &id).await?);
         }
     }
     Ok(())

@@ -13,7 +13,9 @@ use parking_lot::Mutex;
 use service_kit::{Problem, Tasks};
 use ticketing_types::ProblemKind;
 
+use super::sales;
 use crate::stage::domain::round::{RoundStatus, RoundView, StartRound};
+use crate::stage::domain::sales::Sales;
 use crate::state::AppState;
 
 const HISTORY_MAX: usize = 50;
@@ -26,6 +28,7 @@ pub(crate) struct Rounds {
     /// Rounds in progress; the shutdown waits briefly for them.
     pub(crate) tasks: Tasks,
     app: AppState,
+    sales: Sales,
 }
 
 /// A running or finished round.
@@ -48,8 +51,8 @@ impl Round {
 
 impl Rounds {
     /// Creates an empty list of rounds, whose buyers will buy from `shop`.
-    pub(crate) fn new(shop: Shop, app: AppState) -> Self {
-        Self { shop, history: Arc::default(), tasks: Tasks::default(), app }
+    pub(crate) fn new(shop: Shop, app: AppState, sales: Sales) -> Self {
+        Self { shop, history: Arc::default(), tasks: Tasks::default(), app, sales }
     }
 
     /// Starts a round, unless another one is running.
@@ -93,11 +96,13 @@ impl Rounds {
     /// single purchase tests the strategy first.
     async fn run(&self, plan: &Plan, probe: bool, progress: &Progress) {
         let round = async {
-            if probe {
-                buyers::round::run(&self.shop, plan, progress).await
+            let report = if probe {
+                buyers::round::run(&self.shop, plan, progress).await?
             } else {
-                buyers::round::run_without_probe(&self.shop, plan, progress).await
-            }
+                buyers::round::run_without_probe(&self.shop, plan, progress).await?
+            };
+            sales::add_missing(&self.app, &self.sales, &plan.event_id(0), report.sold).await;
+            Ok(report)
         };
         let (status, result, detail) = tokio::select! {
             result = round => match result {

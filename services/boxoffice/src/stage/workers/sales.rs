@@ -1,0 +1,79 @@
+//! Reads an event's sales from checkout's records. These are complete, whereas the front door misses the
+//! response of a buyer who disconnects, and of a purchase that finishes in the background.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use serde::Deserialize;
+use service_kit::{Problem, repeat};
+use ticketing_types::checkout::PurchaseStatus;
+use ticketing_types::{EventId, PurchaseId};
+use tokio::time::timeout;
+
+use super::room::TICKETS_MAX;
+use crate::stage::domain::sales::{Sale, Sales};
+use crate::stage::domain::tally::RoomView;
+use crate::stage::state::Stage;
+use crate::state::AppState;
+use crate::upstream::RECORDS_LEN_MAX;
+
+const ROOM_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout for all of an event's missing sales. A round's result waits for them.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Deserialize)]
+struct Records {
+    purchases: Vec<Record>,
+}
+
+#[derive(Deserialize)]
+struct Record {
+    id: PurchaseId,
+    status: PurchaseStatus,
+}
+
+/// Adds the room's missing sales while a page is open, until the front door stops.
+pub(crate) async fn watch_room(stage: Stage) {
+    let complete = async || {
+        if stage.feed.receiver_count() > 0
+            && let Ok(view) = stage.room.view(&stage.app, &stage.cleared_at).await
+            && let RoomView { event: Some(room), cleared_at, .. } = view
+            // A room from before a restart may be a rehearsal, until it sells again.
+            && (room.created_at >= cleared_at || stage.sales.tickets_of(&room.id) > 0)
+            && room.sold <= TICKETS_MAX
+        {
+            add_missing(&stage.app, &stage.sales, &room.id, room.sold).await;
+        }
+        Ok::<_, Infallible>(())
+    };
+    repeat(ROOM_INTERVAL, stage.app.shutdown.clone(), complete).await;
+}
+
+/// Completes the sales of an event that has `sold` tickets. Reads nothing if none is missing.
+pub(super) async fn add_missing(state: &AppState, sales: &Sales, event_id: &EventId, sold: i64) {
+    let read = async {
+        for id in list(state, event_id).await? {
+            if !sales.contains(&id) {
+                sales.add(fetch(state, &id).await?, None);
+            }
+        }
+        Ok::<_, Problem>(())
+    };
+    if sales.tickets_of(event_id) < sold {
+        // After a failure, the page draws the remaining tickets as "seat not known".
+        _ = timeout(READ_TIMEOUT, read).await;
+    }
+}
+
+/// Lists the event's purchases that got tickets, even if they were cancelled later.
+pub(super) async fn list(state: &AppState, event_id: &EventId) -> Result<Vec<PurchaseId>, Problem> {
+    // This runs twice a second during a room's sale, so it must not search the carts of all events.
+    let call = state.checkout().peer.get(format!("/v1/audit-records/{event_id}?listed_only=true"));
+    let Records { mut purchases } = call.response_len_max(RECORDS_LEN_MAX).send().await?.body;
+    purchases.retain(|record| matches!(record.status, PurchaseStatus::Completed | PurchaseStatus::Cancelled));
+    Ok(purchases.into_iter().map(|record| record.id).collect())
+}
+
+pub(super) async fn fetch(state: &AppState, id: &PurchaseId) -> Result<Sale, Problem> {
+    Ok(state.checkout().peer.get(format!("/v1/purchases/{id}")).send().await?.body)
+}
