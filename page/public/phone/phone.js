@@ -67,7 +67,8 @@ async function readRoom() {
   const since = Date.parse(room.event?.created_at);
   // After a restart, the front door cannot tell whether its last sale has ended. So only the phones that were
   // still in that sale continue it.
-  if (room.event && (since >= Date.parse(room.cleared_at) || room.event.id === recall("sale"))) {
+  const isOver = since < Date.parse(room.cleared_at) && room.event.id !== recall("sale");
+  if (room.event && !isOver) {
     const purchase =
       sale && sale.room.event.id === room.event.id
         ? sale.purchase
