@@ -30,7 +30,7 @@ export function draw(box, sales) {
     return;
   }
   const from = Math.min(...rows.map((sale) => sale.read_us - sale.waited_us));
-  const to = Math.max(...rows.map((sale) => sale.written_us));
+  const to = Math.max(...rows.map((sale) => sale.written_us ?? sale.read_us));
   const labels = rows.map((sale) => shorten(nameOf(sale.buyer), width / 3, "t14"));
   const left = GAP + Math.max(...labels.map((label) => widthOf(label, "t14")));
   const x = (at) => left + ((at - from) / (to - from || 1)) * (width - left - 10);
@@ -46,7 +46,8 @@ export function draw(box, sales) {
     names.append(shape("text", { x: 0, y: y + 5 }, labels[at]));
     race.append(
       shape("rect", { class: "wait", x: asked, y: y - 2, width: read - asked, height: 4 }),
-      shape("rect", { class: "write", x: read, y: y - 6, width: Math.max(written - read, 2), height: 12 }),
+      // If inventory's reply was lost, nothing says when the write ended.
+      shape("rect", { class: "write", x: read, y: y - 6, width: sale.written_us ? Math.max(written - read, 2) : 0, height: 12 }),
       shape("text", { class: "number", x: read - 8, y: y + 5 }, String(sale.available_read ?? "")),
       shape("circle", { cx: read, cy: y, r: 5, ...(before && { class: "same" }) }),
     );

@@ -105,7 +105,7 @@ export function sideBySide(sales, sideOf) {
 /**
  * Says whether a completed purchase has its seat alone. `number` is missing if the seat number is not known.
  * @param {Room} room
- * @param {{ available_read?: number, written_at?: string }} timings of the purchase
+ * @param {{ available_read?: number, read_at?: string, written_at?: string, total_ms?: number }} timings of the purchase
  * @returns {{ look: "" | "good" | "unsure" | "bad", number?: number, times: number }}
  */
 export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, counted, repeated }, timings) {
@@ -116,7 +116,10 @@ export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, c
   const number =
     timings.available_read && !event.returned ? capacity - timings.available_read + 1 : undefined;
   const times = repeated.find((seat) => seat.number === number)?.times ?? 1;
-  const isCurrent = !timings.written_at || Date.parse(readAt) > Date.parse(timings.written_at);
+  // If inventory's response was lost, the time of the write is missing. It came before the purchase ended.
+  const writtenBy =
+    Date.parse(timings.written_at ?? "") || Date.parse(timings.read_at ?? "") + (timings.total_ms ?? 0);
+  const isCurrent = !writtenBy || Date.parse(readAt) > writtenBy;
   if (isProtected && addsUp) {
     // After a hold is released, as for a declined card, two buyers of different seats can read the same
     // number. Only a comparison with all purchases rules that out, except for seat 1: no seat was held then.

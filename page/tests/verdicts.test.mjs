@@ -149,7 +149,10 @@ test("a phone is green only if no other purchase has its seat", () =>
     const [mine, isOld] = [oneOf(...counted), below(8) === 0];
     const verdict = judgeSeat(room, {
       available_read: mine.read,
-      written_at: `2030-01-01T00:00:0${isOld ? 6 : 4}Z`,
+      ...oneOf(
+        { written_at: `2030-01-01T00:00:0${isOld ? 6 : 4}Z` },
+        { read_at: "2030-01-01T00:00:02Z", total_ms: isOld ? 4000 : 2000 },
+      ),
     });
 
     const owners = purchases.filter(({ seat }) => seat === mine.seat).length;

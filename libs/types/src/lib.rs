@@ -86,7 +86,7 @@ pub struct SectionTimings {
     /// When inventory read the stock. Together with `written_at`, it shows which requests overlapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_at: Option<chrono::DateTime<chrono::Utc>>,
-    /// When inventory wrote the stock. A retry reports when that write began.
+    /// When inventory wrote the stock. Missing in the response to a retry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written_at: Option<chrono::DateTime<chrono::Utc>>,
     /// The number of free seats from which the write was computed. Two sales with the same number sold the

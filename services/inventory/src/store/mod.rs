@@ -63,7 +63,6 @@ pub(crate) struct StoredRead {
     available_read: Option<i64>,
     lock_wait_us: Option<i64>,
     read_at_us: Option<i64>,
-    written_at_us: Option<i64>,
 }
 
 impl From<SectionTimings> for StoredRead {
@@ -72,7 +71,6 @@ impl From<SectionTimings> for StoredRead {
             available_read: timings.available_read,
             lock_wait_us: Some((timings.lock_wait_ms * 1000.0).round() as i64),
             read_at_us: timings.read_at.map(|at| at.timestamp_micros()),
-            written_at_us: timings.written_at.map(|at| at.timestamp_micros()),
         }
     }
 }
@@ -81,11 +79,11 @@ impl From<StoredRead> for SectionTimings {
     fn from(read: StoredRead) -> Self {
         Self {
             lock_wait_ms: read.lock_wait_us.unwrap_or(0) as f64 / 1000.0,
-            // The section ends after the insert, so its duration is not stored.
-            section_ms: 0.0,
             read_at: read.read_at_us.and_then(DateTime::from_timestamp_micros),
-            written_at: read.written_at_us.and_then(DateTime::from_timestamp_micros),
             available_read: read.available_read,
+            // A row cannot contain the time of its own commit.
+            section_ms: 0.0,
+            written_at: None,
         }
     }
 }
@@ -115,7 +113,7 @@ impl Store {
         // A tombstone has no price. `XXX` is the ISO 4217 code for "no currency".
         const FIND: &str =
             "select status, buyer, ttl_ms, expires_at, coalesce(amount_minor, 0) as amount_minor,
-            coalesce(currency, 'XXX') as currency, available_read, lock_wait_us, read_at_us, written_at_us
+            coalesce(currency, 'XXX') as currency, available_read, lock_wait_us, read_at_us
             from hold where hold_id = $1";
         with_reader!(self.db, c => sqlx::query_as(FIND).bind(id).fetch_optional(c).await)
     }

@@ -205,8 +205,7 @@ fn hold_rows(new_hold: NewHold<'_>) -> Vec<NewRow> {
         .set("expires_at", hold.expires_at)
         .set("available_read", read.available_read)
         .set("lock_wait_us", read.lock_wait_us)
-        .set("read_at_us", read.read_at_us)
-        .set("written_at_us", read.written_at_us);
+        .set("read_at_us", read.read_at_us);
     let lines = hold.items.lines().iter().zip(1_u32..).map(|(line, number)| {
         NewRow::of("hold_item")
             .set("hold_id", hold.id.as_str())

@@ -70,7 +70,7 @@ testkit::for_each_engine! {
 
             // A retry reports the same read. Only what the section measured after its insert may differ.
             let mut retry = shop.place(1, &id, &order, strategy).await.is(200).body;
-            assert!(retry["timings"]["written_at"].is_string(), "{retry}");
+            assert!(retry["timings"]["read_at"].is_string(), "{retry}");
             for measured_later in ["section_ms", "written_at"] {
                 retry["timings"][measured_later] = first["timings"][measured_later].clone();
             }

@@ -38,7 +38,8 @@ struct SaleView<'a> {
     available_read: Option<i64>,
     /// How long it waited for the lock.
     waited_us: i64,
-    /// When it read and wrote the stock, in microseconds since the Unix epoch.
+    /// When it read and wrote the stock, in microseconds since the Unix epoch. If inventory's response
+    /// was lost, only the read is known.
     read_us: Option<i64>,
     written_us: Option<i64>,
     /// The lock names of its idempotency key, if that is known, and of its payment.
