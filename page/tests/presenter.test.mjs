@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import en from "../public/talk/script/en.js";
-import { PROJECTOR, press, shows, withShop } from "./browser.mjs";
+import { PROJECTOR, button, press, shows, withShop } from "./browser.mjs";
 import { checkLayout } from "./layout.mjs";
 import { checkFigures, duplicate, play, pressKey, settled, standsBy } from "./talk.mjs";
 
@@ -72,7 +72,7 @@ test("a clicker and several tabs", (t) =>
       await t.test("the notes start the tour after “Show me the race”", async () => {
         await play(page, "opening");
         await press(page, "Show me the race");
-        await shows(notes, "#key", "Start the tour");
+        await button(notes, "Start the tour").waitFor();
         await notes.keyboard.press("PageDown");
         await shows(notes, "#line", en.purchase.frames[0].line);
         await play(page, "race", 1);
