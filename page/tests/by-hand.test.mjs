@@ -83,17 +83,9 @@ test("buying by hand, the locks and the audit", (t) =>
 
     await t.test("each field reaches the shop, and only a repeated request keeps its key", async () => {
       const again = "Buy again, as a new order";
-      const changes = [
-        () => field("buyer").fill("Ben"),
-        () => field("quantity").fill("2"),
-        () => field("card").selectOption("card_declined"),
-      ];
-      for (const change of changes) {
-        const before = await key();
-        await change();
-        await field("strategy").focus();
-        assert.notEqual(await key(), before);
-      }
+      await field("buyer").fill("Ben");
+      await field("quantity").fill("2");
+      await field("card").selectOption("card_declined");
       assert(await button(page, again).isDisabled());
       await field("strategy").selectOption("atomic");
       const [shown, first] = [await key(), await sentBy("Buy")];
@@ -109,7 +101,21 @@ test("buying by hand, the locks and the audit", (t) =>
       assert.notEqual((await sentBy(again)).headers()["idempotency-key"], shown);
       await page.locator("#answers li").nth(1).waitFor();
       await shop.audit(eventId);
+      await shows(page, "#ticket h3", /declined|No ticket$/);
 
+      const declined = await key();
+      for (const [name, change, other] of [
+        ["buyer", "fill", "Eva"],
+        ["quantity", "fill", "1"],
+        ["card", "selectOption", "card_ok"],
+        ["strategy", "selectOption", "raft"],
+      ]) {
+        const sent = await field(name).inputValue();
+        await field(name)[change](other);
+        assert.notEqual(await key(), declined);
+        await field(name)[change](sent);
+        assert.equal(await key(), declined);
+      }
       await field("card").selectOption("card_ok");
       await press(page, "Send 3 at once");
       await page.locator("#answers li").nth(4).waitFor();

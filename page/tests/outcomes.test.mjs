@@ -107,6 +107,7 @@ test("the outcomes in Explore", (t) =>
         // A service that omits the field `outcome`, and a proxy.
         unavailable({ type: "/problems/outcome-unknown" }),
         unavailable({ error: "upstream timed out" }),
+        (route) => route.fulfill({ status: 408 }),
       ]) {
         await buy((await answers.count()) ? "Buy again, as a new order" : "Buy", first);
         await shows(page, "#ticket", unknown);
@@ -120,6 +121,7 @@ test("the outcomes in Explore", (t) =>
       await page.reload();
       await shows(page, "#ticket", unknown);
 
+      const count = await answers.count();
       await page.click("#buy-again");
       await showsInBoth(
         page,
@@ -129,7 +131,7 @@ test("the outcomes in Explore", (t) =>
         "La tienda no aceptó el pedido y no cobró nada.",
       );
       // The link to Spanish has reloaded the page, which must not repeat a refused order.
-      await shows(page, "#answers .status", "503");
+      assert.equal(await answers.count(), count + 1);
     });
 
     await inBuy("a wrong stock is explained, and the lock is not blamed", "tango", 100, async (page) => {
@@ -165,6 +167,81 @@ test("the outcomes in Explore", (t) =>
         /no se cobró nada.*\|201 · comprado y luego cancelado$/,
       );
       assert.equal((await shop.audit("salsa")).charged, 0);
+    });
+
+    await inBuy("each row shows the current state of its purchase", "rumba", 5, async (page) => {
+      const states = (...expected) =>
+        shows(page, "#answers .status", new RegExp(`^20. · ${expected.join("\\|20. · ")}$`));
+      const [response] = await Promise.all([page.waitForResponse("**/v1/purchases"), press(page, "Buy")]);
+      await page.click("#buy-again");
+      await states("bought", "bought");
+      await shop.call("POST", `/v1/purchases/${(await response.json()).id}/cancel`);
+      await states("bought", "bought, then cancelled");
+      await page.reload();
+      await states("bought", "bought, then cancelled");
+    });
+
+    await inBuy("each purchase has its id and a button that cancels it", "samba", 5, async (page) => {
+      await press(page, "Buy");
+      await page.click("#buy-again");
+      await shows(page, "#answers .status", /^20. · bought\|20. · bought$/);
+      await shows(page, "#answers button", ["Cancel", "Cancel"]);
+      const ids = await page.locator("#answers code").allTextContents();
+      await button(page, "Cancel").last().click();
+      await showsInBoth(page, "cancel", "#answers button", "Cancel", "Cancelar");
+      const purchases = await Promise.all(ids.map((id) => shop.get(`/v1/purchases/${id}`)));
+      assert.deepEqual(
+        purchases.map(({ status }) => status),
+        ["completed", "cancelled"],
+      );
+    });
+
+    /** Presses a button whose request reaches the shop, but gets no response. */
+    async function loseResponse(page, name) {
+      await page.route("**/v1/purchases", (route) => route.fetch().then(() => route.abort()), { times: 1 });
+      await press(page, name);
+      await shows(page, "#ticket h3", "No ticket yet");
+    }
+
+    await inBuy("no change of the form makes an unknown order charge twice", "mambo", 9, async (page) => {
+      const choose = async (selector, ...values) => {
+        for (const value of values) await page.selectOption(selector, value);
+      };
+      const changes = [
+        () => choose("[name=card]", "card_slow", "card_ok"),
+        () => choose("[name=card]", "card_flaky"),
+        () => page.fill("[name=buyer]", "Ben"),
+        () => choose("#events", "samba"),
+        () => shop.call("DELETE", "/v1/stage").then(() => page.goto("/explore?event=samba#sale")),
+      ];
+      for (const [at, change] of changes.entries()) {
+        await loseResponse(page, at ? "Buy again, as a new order" : "Buy");
+        await change();
+        await press(page, "Buy");
+        await shows(page, ".ticket [translate=no]", "Ana");
+        await shows(page, "#stock-sold", at + 1);
+        assert.equal((await shop.audit("mambo")).charged, at + 1);
+      }
+    });
+
+    await inBuy("an unknown order can be resolved after a new one has begun", "bolero", 5, async (page) => {
+      await loseResponse(page, "Buy");
+      await page.fill("[name=buyer]", "Ben");
+      await shows(page, "#repeated", /repeats it without your changes/);
+      await eventually(() => checkLayout(page, "unresolved", SIZES));
+      await page.click("#buy-again");
+      await shows(page, ".ticket [translate=no]", "Ben");
+      await press(page, "Send again");
+      await shows(page, "#answers li:last-child .status", "no answer · the same purchase");
+      assert.equal((await shop.audit("bolero")).charged, 2);
+    });
+
+    await inBuy("Buy again takes the click that ends the typing of a name", "cumbia", 5, async (page) => {
+      await press(page, "Buy");
+      await shows(page, ".ticket [translate=no]", "Ana");
+      await page.fill("[name=buyer]", "Ben");
+      await page.click("#buy-again");
+      await shows(page, ".ticket [translate=no]", "Ben");
     });
 
     await inBuy("a repeated refusal begins with its cause", "solo", 1, async (page) => {

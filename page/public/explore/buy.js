@@ -1,5 +1,5 @@
 // The view "Buy": sends purchases by hand, with any card and strategy. Shows the ticket, the event's
-// seats, and each answer.
+// seats, and each answer with the current state of its purchase.
 
 import { ask, slug } from "../api.js";
 import { make, ms, say } from "../dom.js";
@@ -10,22 +10,32 @@ import { fill, find, whileShown } from "../view.js";
 import { ifEnglish, t } from "../words.js";
 import * as audit from "./audit.js";
 import { describeWrongStock, readEvent } from "./catalog.js";
-import { chosen, keepChoice, menu } from "./events.js";
+import { chosen, keepChoice, menu, refresh as refreshMenu } from "./events.js";
 import { onSubmit } from "./forms.js";
+import { succeeded } from "./notice.js";
 import { Order, drawOutcome, hasTooFewSeats, isOpen, whyRefused } from "./order.js";
 
 /** @typedef {import("./order.js").Answer} Answer */
 
-const ANSWERS_MAX = 40;
+const ORDERS_MAX = 20;
 const REFRESH_MS = 400;
 const TIMEOUT_MS = 3000;
 const DOUBLE_CLICK_MS = 500;
-/** This button is disabled until the order has been sent. */
-const again = /** @type {HTMLButtonElement} */ (find("#buy-again"));
-/** The order in the form. */
-let order = new Order();
-/** @type {Order | undefined} The order that was sent last. */
-let shown;
+/** @type {Record<string, string[] | undefined>} The colour and the words for a purchase's status. */
+const STATUSES = {
+  pending: ["unsure", t("in progress")],
+  completed: ["good", t("bought")],
+  rejected: ["bad", t("no ticket")],
+  cancelled: ["unsure", t("bought, then cancelled")],
+};
+const form = /** @type {HTMLFormElement} */ (find("#buy"));
+/** The orders that this tab has sent, the oldest first. */
+let orders = Order.recall();
+/** The next new order. The form shows its key before it is sent. */
+let draft = new Order();
+/** @type {Map<Answer, HTMLElement>} A row stays in place, because a replaced button loses clicks. */
+const rows = new Map();
+let refreshes = 0;
 let scrollTimer = 0;
 
 export function start() {
@@ -34,14 +44,8 @@ export function start() {
       make("option", { value: name, selected: name === "raft" }, t(label)),
     ),
   );
-  beginOrder();
-  resumeOrder();
-  for (const field of document.querySelectorAll("#events, #buy [name]:not(.strategies)")) {
-    field.addEventListener("change", beginOrder);
-  }
-  // A stored answer must not pass for that of another strategy. But an open order keeps its key, because a
-  // new one could charge twice.
-  find("#buy .strategies").addEventListener("change", () => order.isDecided && beginOrder());
+  resume();
+  form.addEventListener("input", draw);
   menu.addEventListener("change", () => {
     find("#stock").hidden = true;
     clear();
@@ -51,67 +55,69 @@ export function start() {
   whileShown(find("#sale"), REFRESH_MS, async () => menu.value && refresh());
 }
 
-/** Removes the ticket and the answers. */
+/** Removes the ticket and the answers, unless the last order is unresolved. */
 export function clear() {
-  if (order.isDecided) beginOrder();
-  show(undefined);
-  find("#answers").replaceChildren();
-}
-
-function beginOrder() {
-  putInForm(new Order());
-}
-
-/** @param {Order} next */
-function putInForm(next) {
-  order = next;
-  for (const [name, value] of Object.entries(order.fields)) {
-    /** @type {HTMLInputElement} */ (find(`#buy [name=${name}]`)).value = value;
-  }
-  say(find("#key"), order.key);
-  again.disabled = !order.sent;
+  orders = orders.slice(-1).filter((order) => order.isUnresolved);
+  draw();
 }
 
 /** Continues with the order from before a reload, unless the address names another event. */
-function resumeOrder() {
-  const stored = Order.recall();
-  if (!stored || (chosen && chosen !== stored.eventId)) return;
-  keepChoice(stored.eventId);
-  putInForm(stored);
-  for (const answer of order.answers) addAnswer(answer, order.key);
-  if (order.isUnknown) sendRequest(order);
-  show(order);
+function resume() {
+  const last = orders.at(-1);
+  if (!last || (chosen && chosen !== last.eventId)) return clear();
+  putInForm(last);
+  if (last.isUnknown) sendRequest(last);
+  draw();
 }
 
-/** @param {Order | undefined} sent */
-function show(sent) {
-  shown = sent;
-  (shown ?? order).store();
-  fill(find("#ticket"), shown ? [drawOutcome(shown)] : []);
-  say(find("#repeated"), shown?.explain() ?? "");
-  find("#no-answers").hidden = Boolean(shown);
+/** @param {Order} order */
+function putInForm({ eventId, fields }) {
+  for (const [name, value] of Object.entries(fields)) form[name].value = value;
+  menu.value = eventId;
+  keepChoice(eventId);
+}
+
+/** @type {(order: Order) => boolean} */
+const isInForm = ({ eventId, fields }) =>
+  eventId === chosen && Object.entries(fields).every(([name, value]) => form[name].value === value);
+
+/**
+ * Returns the order that "Buy" sends. A changed form is a new order, but only once the last one is resolved:
+ * until then, a new key or another buyer could charge twice.
+ */
+function orderToSend() {
+  const last = orders.at(-1);
+  return last && (last.isUnresolved || isInForm(last)) ? last : draft;
 }
 
 /** @param {Record<string, string>} fields `another` and `copies` come from the pressed button */
 function send({ another, copies = "1", ...fields }) {
-  if (!menu.value) return say(find("#event-notice"), t("Choose or create an event first."));
-  if (another) beginOrder();
-  again.disabled = false;
-  keepChoice();
-  audit.prefer(menu.value);
-  order.eventId = menu.value;
-  order.fields = fields;
+  const order = another ? draft : orderToSend();
+  if (order === draft) {
+    if (!menu.value) return say(find("#event-notice"), t("Choose or create an event first."));
+    orders = [...orders, Object.assign(draft, { eventId: menu.value, fields })].slice(-ORDERS_MAX);
+    draft = new Order();
+  }
+  putInForm(order);
+  if (!menu.value) refreshMenu();
+  audit.prefer(order.eventId);
   for (let sent = 0; sent < Number(copies); sent++) sendRequest(order);
-  show(order);
   // The button must stay in its place for the second half of a double click.
   clearTimeout(scrollTimer);
   scrollTimer = setTimeout(scrollToOutcome, DOUBLE_CLICK_MS);
 }
 
-/** @param {Order} sent */
-async function sendRequest(sent) {
-  addAnswer(await sent.send(), sent.key);
-  show(shown);
+/** @param {Order} order */
+function sendRequest(order) {
+  order.send().then(draw);
+  draw();
+}
+
+/** @type {(order: Order, id: string) => Promise<void>} */
+async function cancel(order, id) {
+  const answer = await ask("POST", `/v1/purchases/${id}/cancel`);
+  if (succeeded(answer)) await readPurchase(order, id);
+  draw();
 }
 
 /** On a narrow screen, the outcome is below the form. */
@@ -120,42 +126,72 @@ function scrollToOutcome() {
   if (outcome.getBoundingClientRect().top > innerHeight / 2) outcome.scrollIntoView();
 }
 
-/** @type {(answer: Answer, key: string) => void} */
-function addAnswer(answer, key) {
-  const { status, strategy, body } = answer;
-  const label = `${t("purchase key {0}", key.slice(0, 6))}… · ${strategy}`;
-  const name = slug(answer);
-  const bought = answer.replayed ? t("the same purchase") : t("bought");
-  const rejected = hasTooFewSeats(answer) ? t("not enough seats") : ifEnglish(name);
-  const heading = [status || t("no answer"), status === 201 ? bought : rejected].filter(Boolean).join(" · ");
-  find("#answers").prepend(
-    make(
-      "li",
-      {
-        "data-look": status === 201 ? "good" : isOpen(answer) ? "unsure" : "bad",
-        "data-bought": status === 201 && body.id,
-      },
-      make("b", { class: "status", title: name }, heading),
-      make("small", {}, label),
-      answer.replayed ? make("b", {}, t("replayed")) : make("small", {}, ms(answer.ms)),
-      make("p", {}, describe(answer)),
-    ),
-  );
-  find("#answers").children[ANSWERS_MAX]?.remove();
+/** Draws the orders, and stores them for a reload. */
+function draw() {
+  Order.store(orders);
+  const last = orders.at(-1);
+  say(find("#key"), orderToSend().key);
+  find("#buy-again").toggleAttribute("disabled", !last);
+  fill(find("#ticket"), last ? [drawOutcome(last)] : []);
+  const warning = t("Until this order has a result, “Buy” repeats it without your changes.");
+  say(find("#repeated"), last?.isUnresolved && !isInForm(last) ? warning : (last?.explain() ?? ""));
+  find("#no-answers").hidden = Boolean(last);
+  for (const order of orders) for (const answer of order.answers) drawRow(order, answer);
+  for (const [answer, row] of rows) {
+    if (orders.some(({ answers }) => answers.includes(answer))) continue;
+    row.remove();
+    rows.delete(answer);
+  }
 }
 
-/** @type {(answer: Answer) => string} */
-function describe(answer) {
+/** @type {(order: Order, answer: Answer) => void} A stored answer stays 201, so the record decides. */
+function drawRow(order, answer) {
+  const row = rows.get(answer) ?? make("li");
+  if (!rows.has(answer)) find("#answers").prepend(row);
+  rows.set(answer, row);
+  // The other requests of an order can tell what has become of an open one.
+  const id = answer.body?.id ?? (isOpen(answer) ? order.purchaseId : undefined);
+  const status = id && (order.purchases[id]?.status ?? (answer.status === 201 ? "completed" : "pending"));
+  const rejected = hasTooFewSeats(answer) ? t("not enough seats") : ifEnglish(slug(answer));
+  const [look, state] = STATUSES[status] ?? [isOpen(answer) ? "unsure" : "bad", rejected];
+  const isRepeated = status === "completed" && (answer.replayed || !answer.ok);
+  const heading = [answer.status || t("no answer"), isRepeated ? t("the same purchase") : state];
+  const canCancel = status === "completed" || status === "pending";
+  const canRetry = isOpen(answer) && order.isUnknown && order !== orders.at(-1);
+  row.dataset.look = look;
+  fill(row, [
+    make("b", { class: "status", title: slug(answer) }, heading.filter(Boolean).join(" · ")),
+    make("small", {}, `${t("purchase key {0}", order.key.slice(0, 6))}… · ${order.fields.strategy}`),
+    answer.replayed ? make("b", {}, t("replayed")) : make("small", {}, ms(answer.ms)),
+    make("p", {}, describe(order, answer)),
+    ...(id
+      ? [make("small", { class: "id" }, t("Purchase id"), " ", make("code", { translate: "no" }, id))]
+      : []),
+    ...(canCancel ? [rowButton(t("Cancel"), () => cancel(order, id))] : []),
+    ...(canRetry ? [rowButton(t("Send again"), () => sendRequest(order))] : []),
+  ]);
+}
+
+/** @type {(label: string, action: () => void) => HTMLElement} */
+function rowButton(label, action) {
+  const button = make("button", { type: "button" }, label);
+  button.addEventListener("click", () => {
+    // The button is about to disappear, and would take the keyboard's focus with it.
+    find("#answers").focus({ preventScroll: true });
+    action();
+  });
+  return button;
+}
+
+/** @type {(order: Order, answer: Answer) => string} */
+function describe(order, answer) {
   const { ok, status, body, servedBy } = answer;
-  // The list keeps its answers, so this one must stay true when the shop is back.
-  if (status === 0) return t("The result is not known. Press “Buy” to send the same order again.");
-  if (status === 202) {
-    return t("Not finished yet. The shop continues. Press “Buy” to ask for the result.");
-  }
+  if (status === 0) return t(order.isUnknown ? "The result is not known." : "This request got no response.");
+  if (status === 202) return t("The purchase was still in progress when the shop answered.");
   if (slug({ body }) === "purchase-in-progress") {
     return t("Another request with this key was still running, so this one has bought nothing.");
   }
-  if (!ok) return whyRefused(answer);
+  if (!ok || !body) return whyRefused(answer);
   const waited = body.timings && t("{0} ms waiting for locks", body.timings.lock_wait_ms.toFixed(1));
   const queuedMs = body.timings?.admission_wait_ms;
   const queued = queuedMs >= 1 && t("{0} ms in the admission queue", queuedMs.toFixed(1));
@@ -170,27 +206,37 @@ function describe(answer) {
     .join(" · ");
 }
 
-/** Also reads the purchase again, because the shop can complete or cancel it after its answer. */
+/**
+ * Also reads the purchases, because the shop can complete or cancel them after its answer. The earlier ones
+ * take turns, so that a long list sends no more requests than a short one.
+ */
 async function refresh() {
-  const asked = shown;
-  const id = asked?.purchaseId;
-  const purchase = id ? await ask("GET", `/v1/purchases/${id}`, { timeoutMs: TIMEOUT_MS }) : undefined;
-  const { ok, body: event } = await readEvent(menu.value, TIMEOUT_MS);
-  find("#stock").hidden = !ok || event.id !== menu.value;
-  if (ok) showStock(event);
-  if (!asked || asked !== shown) return;
-  // The stored order is older than the shop's databases.
-  if (purchase?.status === 404 && asked.isDecided) return clear();
-  asked.reading = ok && purchase?.ok ? { purchase: purchase.body, event } : undefined;
-  if (asked.reading?.purchase.status === "cancelled") markCancelled(asked.reading.purchase.id);
-  show(asked);
+  const last = orders.at(-1);
+  const all = orders.flatMap((order) => order.changeableIds.map((id) => ({ order, id })));
+  const earlier = all.filter(({ id }) => id !== last?.purchaseId);
+  const turn = earlier[refreshes++ % earlier.length];
+  const due = all.filter((it) => it === turn || !earlier.includes(it));
+  await Promise.all(due.map(({ order, id }) => readPurchase(order, id)));
+  const purchase = last?.purchase;
+  const stock = await readEvent(menu.value, TIMEOUT_MS);
+  find("#stock").hidden = !stock.ok || stock.body.id !== menu.value;
+  if (stock.ok) showStock(stock.body);
+  if (last && purchase) {
+    const { ok, body: event } =
+      last.eventId === stock.body?.id ? stock : await readEvent(last.eventId, TIMEOUT_MS);
+    last.reading = ok ? { purchase, event } : undefined;
+  }
+  draw();
 }
 
-/** @param {string} purchaseId The shop's stored answer stays 201, but the list must not show a success. */
-function markCancelled(purchaseId) {
-  for (const row of document.querySelectorAll(`#answers [data-bought="${purchaseId}"]`)) {
-    row.setAttribute("data-look", "unsure");
-    say(find(".status", row), `201 · ${t("bought, then cancelled")}`);
+/** @type {(order: Order, id: string) => Promise<void>} */
+async function readPurchase(order, id) {
+  const answer = await ask("GET", `/v1/purchases/${id}`, { timeoutMs: TIMEOUT_MS });
+  // A slow read must not undo a cancellation that a later one has seen.
+  if (answer.body?.id === id && order.changeableIds.includes(id)) order.purchases[id] = answer.body;
+  // The shop's databases are newer than this order, and so than the ones before it.
+  if (slug(answer) === "purchase-not-found" && !order.isUnresolved) {
+    orders = orders.slice(orders.indexOf(order) + 1);
   }
 }
 

@@ -1,7 +1,7 @@
 // An order of the view "Buy": its purchase key, what the shop has answered to it, and its ticket.
 //
 // The key belongs to the order, and not to a click. That is why the shop can recognize a double click.
-// The tab stores its last order, because a new key after a reload would charge the card again.
+// The tab stores its orders, because a new key after a reload would charge the card again.
 
 import { ask, freshKey, slug } from "../api.js";
 import { make } from "../dom.js";
@@ -16,7 +16,6 @@ import { explain, ifEnglish, t } from "../words.js";
  *   ok: boolean,
  *   status: number,
  *   body: any,
- *   strategy: string,
  *   ms: number,
  *   replayed: boolean,
  *   retryAfterMs: number,
@@ -33,7 +32,7 @@ import { explain, ifEnglish, t } from "../words.js";
 
 /** These charge strategies make one purchase of two requests, however those overlap. */
 const SAFE = ["raft", "unique"];
-const STORED = "order";
+const STORED = "orders";
 
 /**
  * Whether the shop guarantees that it did nothing, by the rule of `Problem::failure` in libs/kit. A proxy's
@@ -47,7 +46,7 @@ function didNothing(answer) {
 
 /** @type {(answer: Answer) => boolean} Whether this request may have bought, or may still buy. */
 export const isOpen = (answer) =>
-  [0, 202].includes(answer.status) ||
+  (answer.status !== 201 && !slug(answer)) ||
   (answer.status >= 500 && !didNothing(answer)) ||
   slug(answer) === "purchase-in-progress";
 
@@ -70,36 +69,40 @@ export function whyRefused(answer) {
 export class Order {
   key = freshKey();
   eventId = "";
-  /** @type {Record<string, string>} The form, as it was last sent. */
+  /** @type {Record<string, string>} The form. Every request of this order sends the same. */
   fields = {};
   sent = 0;
   /** The requests that are in progress. */
   waiting = 0;
-  /** Whether each request had a safe strategy for the seats. */
-  isProtected = true;
   /** @type {Answer[]} */
   answers = [];
+  /** @type {Record<string, Purchase | undefined>} The shop's records, by id, as they were last read. */
+  purchases = {};
   /** @type {{ purchase: Purchase, event: Event } | undefined} The event was read after the purchase. */
   reading;
 
-  /** @returns {Order | undefined} The order that this tab has sent before the page was loaded. */
+  /** @returns {Order[]} The orders that this tab has sent before the page was loaded. */
   static recall() {
-    const stored = JSON.parse(tabStorage.getItem(STORED) ?? "null", (_, value) =>
+    /** @type {object[]} */
+    const stored = JSON.parse(tabStorage.getItem(STORED) ?? "[]", (_, value) =>
       value?.bigint ? BigInt(value.bigint) : value,
     );
-    return stored?.sent ? Object.assign(new Order(), stored) : undefined;
+    return stored.map((order) => Object.assign(new Order(), order));
   }
 
-  store() {
-    const text = JSON.stringify({ ...this, waiting: 0, reading: undefined }, (_, value) =>
+  /** @param {Order[]} orders */
+  static store(orders) {
+    const lasting = orders.map((order) => ({ ...order, waiting: 0, reading: undefined }));
+    const text = JSON.stringify(lasting, (_, value) =>
       typeof value === "bigint" ? { bigint: String(value) } : value,
     );
     tabStorage.setItem(STORED, text);
   }
 
-  /** Whether the shop has sold or refused. */
-  get isDecided() {
-    return this.answers.some(decides) || Boolean(this.reading?.purchase.tickets.length);
+  /** Whether the shop may have sold, or may still sell, without the page knowing it. */
+  get isUnresolved() {
+    if (!this.purchaseId) return this.isUnknown;
+    return !this.answers.some(decides) && (this.purchase?.status ?? "pending") === "pending";
   }
 
   /** Whether only another request can tell what the shop has done. */
@@ -115,23 +118,29 @@ export class Order {
     return this.purchaseIds[0] ?? open.map(({ body }) => body?.purchase_id).find(Boolean);
   }
 
-  /** @returns {string[]} More than one only without a lock on the key. */
-  get purchaseIds() {
-    return [...new Set(this.answers.filter(({ ok }) => ok).map(({ body }) => body.id))];
+  get purchase() {
+    return this.purchases[this.purchaseId ?? ""];
   }
 
-  /** @returns {Promise<Answer>} */
+  /** @returns {string[]} The purchases whose status can still change. */
+  get changeableIds() {
+    const ids = this.purchaseIds.length ? this.purchaseIds : [this.purchaseId ?? []].flat();
+    return ids.filter((id) => !["cancelled", "rejected"].includes(this.purchases[id]?.status ?? ""));
+  }
+
+  /** @returns {string[]} More than one only without a lock on the key. */
+  get purchaseIds() {
+    return [...new Set(this.answers.flatMap(({ body }) => body?.id ?? []))];
+  }
+
   async send() {
     const { buyer, quantity, card, strategy } = this.fields;
     const body = { buyer, card, items: [{ event_id: this.eventId, quantity: Number(quantity) }] };
     const headers = { "idempotency-key": this.key, "lock-strategy": strategy };
-    this.isProtected &&= STRATEGIES.some(({ name, isSafe }) => name === strategy && isSafe);
     this.sent++;
     this.waiting++;
-    const answer = { ...(await ask("POST", "/v1/purchases", { headers, body })), strategy };
+    this.answers.push(await ask("POST", "/v1/purchases", { headers, body }));
     this.waiting--;
-    this.answers.push(answer);
-    return answer;
   }
 
   /** Says what the shop has made of several requests with this key, as soon as all have an answer. */
@@ -145,7 +154,7 @@ export class Order {
         purchaseIds.length,
       );
     }
-    const bought = answers.find(({ ok }) => ok);
+    const bought = answers.find(({ body }) => body?.id);
     if (!bought) return answers.at(-1)?.replayed ? t("The shop repeats its first answer to this order.") : "";
     const once = t(
       "{0} requests, one purchase: they had the same purchase key, so the shop processed it only once.",
@@ -159,8 +168,9 @@ export class Order {
 
 /** @type {(order: Order) => HTMLElement} Draws the ticket, or says why there is none. */
 export function drawOutcome(order) {
-  const { reading, isProtected } = order;
+  const { reading, fields } = order;
   if (reading?.purchase.status === "completed") {
+    const isProtected = STRATEGIES.some(({ name, isSafe }) => name === fields.strategy && isSafe);
     return drawTicket(reading.purchase, reading.event, isProtected);
   }
   const [headline, ...reasons] = whyNoTicket(order);

@@ -116,6 +116,7 @@ Object.assign(SPANISH, {
   "Slow lock cluster: each change of a lock takes 0.1 s longer.":
     "Clúster lento: cada cambio de un bloqueo tarda 0.1 s más.",
   "Faults are turned off in this shop.": "Los fallos están desactivados en esta tienda.",
+  "Active faults: {0}": "Fallos activos: {0}",
   "old leader": "líder anterior",
   "lone leader": "líder aislado",
   // the money
@@ -242,8 +243,17 @@ Object.assign(SPANISH, {
   "the same purchase": "la misma compra",
   "The result is not known. Press “Buy” to send the same order again.":
     "No se conoce el resultado. Pulsa «Comprar» para enviar otra vez el mismo pedido.",
-  "Not finished yet. The shop continues. Press “Buy” to ask for the result.":
-    "Aún sin terminar. La tienda continúa. Pulsa «Comprar» para pedir el resultado.",
+  "The result is not known.": "No se conoce el resultado.",
+  "This request got no response.": "Esta petición no obtuvo respuesta.",
+  "The purchase was still in progress when the shop answered.":
+    "La compra seguía en curso cuando la tienda respondió.",
+  "Until this order has a result, “Buy” repeats it without your changes.":
+    "Mientras este pedido no tenga resultado, «Comprar» lo repite sin tus cambios.",
+  "in progress": "en curso",
+  "no ticket": "sin boleto",
+  "Purchase id": "Id de compra",
+  "Cancel": "Cancelar",
+  "Send again": "Reenviar",
   "Another request with this key was still running, so this one has bought nothing.":
     "Otra petición con esta clave seguía en curso, así que esta no compró nada.",
   "{0} requests, {1} purchases: without a distributed lock, several read that the key was new.":
