@@ -4,6 +4,7 @@ import { ask } from "./api.js";
 import { byId, make, say } from "./dom.js";
 import { PAGE } from "./live.js";
 import { succeeded } from "./explore/notice.js";
+import { fill } from "./view.js";
 import { t } from "./words.js";
 
 const SWITCHES = [
@@ -54,7 +55,12 @@ export async function refresh() {
   }
   for (const button of document.querySelectorAll("button.isolation")) showIsolation(button);
   byId("no-faults").hidden = body.enabled;
+  const names = switchedOn().map((box) => t(SWITCHES.find(([point]) => point === box.value)[2]).split(":")[0]);
+  fill(byId("active-faults"), names.length ? [make("a", { href: "#faults" }, t("Active faults: {0}", names.join(", ")))] : []);
 }
+
+/** Returns the switches that are on. */
+export const switchedOn = () => [...document.querySelectorAll("#switches :checked")];
 
 /** Sets a fault at a point until the page is closed, or removes it if there is no rule. Returns whether that worked. */
 export async function set(point, rule) {

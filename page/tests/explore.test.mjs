@@ -51,6 +51,20 @@ test("Explore", (t) =>
       await checkLayout(page, "faults");
     });
 
+    await t.test("active faults have a mark in every view, until they end", async () => {
+      for (const box of await page.locator("#switches input").all()) await box.check();
+      await openTab(page, "Close");
+      const all = "Active faults: Slow purchases, Lost replies, Slow bank, Slow lock cluster";
+      await shows(page, "#active-faults", all);
+      await checkLayout(page, "active-faults");
+      const spanish = await visit("/explore?lang=es#sale");
+      await shows(spanish, "#active-faults", /^Fallos activos: Compras lentas, Respuestas perdidas,/);
+      await checkLayout(spanish, "active-faults-es");
+      await spanish.close();
+      for (const point of await shop.armed()) await shop.call("DELETE", `/v1/faults/${point}`);
+      await shows(page, "#active-faults", []);
+    });
+
     await t.test("another strategy does not label the old result, and a shell's round appears", async () => {
       await page.locator(".lane select").last().selectOption("optimistic");
       await shows(page, ".lane[aria-label=optimistic] :is(.finding, .count, .taken)", ["Not run yet", "?"]);

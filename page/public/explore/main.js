@@ -57,12 +57,9 @@ refuseSeparators();
 joinDoubleClicks();
 explainRefusals();
 for (const part of [faults, distance, money, log, steps, events, buy, audit, seats]) part.start();
-// The line of states shows isolated and distant nodes in every view, so it must learn when they are back.
-whileShown(
-  document.body,
-  FAULTS_REFRESH_MS,
-  async () => (faults.isolated().length || distance.isSet() || showsFaults()) && faults.refresh(),
-);
+// The footer shows active faults, and isolated and distant nodes, in every view. So it must learn their end.
+const hasFaults = () => faults.switchedOn().length || faults.isolated().length || distance.isSet();
+whileShown(document.body, FAULTS_REFRESH_MS, async () => (hasFaults() || showsFaults()) && faults.refresh());
 find(".skip").addEventListener("click", () => find("main").focus());
 addEventListener("hashchange", showView);
 showView();
