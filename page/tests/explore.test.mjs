@@ -103,6 +103,12 @@ test("Explore", (t) =>
         await shows(page, ".lane[aria-label=raft] [data-look=unsure] .finding", NO_QUORUM);
         await shows(page, "#score-rows tr:first-child td", [10, 10, 0, 0, "unknown"]);
         await checkLayout(page, "unknown");
+        await page.locator("#score-rows a").first().click();
+        await shows(page, "#audited [aria-pressed=true] :is([data-look=unsure], .finding)", [
+          "unknown",
+          "Buyers without a ticket or a refusal: 10.",
+        ]);
+        await checkLayout(page, "unknown-audit");
         await openTab(page, "Money");
         const clicks = { capacity: 32, buyers: 16, clicks: 2, retry_storm: false, probe: false };
         await shop.call("POST", "/v1/rounds", { strategy: "raft", charge_strategy: "raft", ...clicks });

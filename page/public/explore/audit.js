@@ -22,11 +22,15 @@ import {
 import { chosen, menu } from "./events.js";
 import { onSubmit } from "./forms.js";
 import { dismiss, sayWhy, succeeded } from "./notice.js";
+import { describe, lookOfRound } from "./rounds.js";
 
 /**
  * @typedef {import("./catalog.js").Event} Event
  * @typedef {{ id: string, event?: Event, time: string, isEarlier?: boolean }} Subject
- * @typedef {Subject & { title: string, report: Record<string, any>, readAt: string, isOld?: boolean }} Audit
+ * @typedef {import("./rounds.js").Round} Round
+ * @typedef {{ verdict: string, finding: string }} Judgement
+ * @typedef {{ title: string, report: Record<string, any>, readAt: string, isOld?: boolean }} Reading
+ * @typedef {Subject & Judgement & Reading} Audit
  */
 
 const REFRESH_MS = 1000;
@@ -146,7 +150,8 @@ async function read() {
     const { id, event } = subjects[at];
     const name = event ? titleOf(event, body) : id;
     const title = event && isOneOfSeveral(event, events) ? t("{0}, one of several events", name) : name;
-    return { ...subjects[at], title, report: body, readAt };
+    const round = rounds.find((it) => it.event_id === id);
+    return { ...subjects[at], ...judge(body, round), title, report: body, readAt };
   });
   reading.mustRepeat ||= isRunning || !audits.length || audits.some(({ report }) => report.purchases.pending);
   if (!audits.length) {
@@ -162,7 +167,7 @@ async function read() {
   if (wasHidden) find("#audited [aria-pressed=true]").scrollIntoView({ block: "nearest" });
 }
 
-/** @type {(events: Event[], rounds: import("./rounds.js").Round[], isRunning: boolean) => Promise<Subject[]>} */
+/** @type {(events: Event[], rounds: Round[], isRunning: boolean) => Promise<Subject[]>} */
 async function findSubjects(events, rounds, isRunning) {
   /** @type {(event: Event) => Subject} */
   const subjectOf = (event) => ({ id: event.id, event, time: experimentOf(event) ? timeOf(event) : "" });
@@ -182,7 +187,7 @@ async function findSubjects(events, rounds, isRunning) {
 
 /**
  * A round repeats requests on a second event. That one is listed if it has damage, which a pass would hide.
- * @type {(event: Event, rounds: import("./rounds.js").Round[]) => string[]}
+ * @type {(event: Event, rounds: Round[]) => string[]}
  */
 function auditedIds({ id }, rounds) {
   const storm = rounds.find((round) => round.event_id === id)?.result?.storm;
@@ -207,7 +212,7 @@ function draw() {
   if (!audits) return;
   const open =
     audits.find(({ id }) => id === opened) ??
-    audits.find(({ report, isEarlier }) => report.verdict === "fail" && !isEarlier) ??
+    audits.find(({ verdict, isEarlier }) => look(verdict) === "bad" && !isEarlier) ??
     audits[0];
   const { title, report, readAt, isOld } = open;
   const verdictOf = (/** @type {Audit} */ audit) => drawVerdict(audit, audit === open);
@@ -231,13 +236,13 @@ function draw() {
 const colourOf = (verdict, isOld) => look(isOld && verdict === "pass" ? "" : verdict);
 
 /** @type {(audit: Audit, isOpen: boolean) => HTMLElement} */
-function drawVerdict({ id, title, time, report, isOld }, isOpen) {
+function drawVerdict({ id, title, time, verdict, finding, isOld }, isOpen) {
   const button = make(
     "button",
     { "type": "button", "value": id, "aria-pressed": String(isOpen) },
     make("b", {}, title),
-    make("b", { "class": "verdict", "data-look": colourOf(report.verdict, isOld) }, t(report.verdict)),
-    make("span", { class: "finding" }, findingOf(report)),
+    make("b", { "class": "verdict", "data-look": colourOf(verdict, isOld) }, t(verdict)),
+    make("span", { class: "finding" }, finding),
     make("small", {}, time),
   );
   button.addEventListener("click", () => {
@@ -246,6 +251,18 @@ function drawVerdict({ id, title, time, report, isOld }, isOpen) {
     find("#audited [aria-pressed=true]").focus();
   });
   return button;
+}
+
+/**
+ * The records also agree if every buyer got an error. Only the round's judge has seen the responses, so its
+ * verdict replaces a pass. Damage from repeated requests has its own entry.
+ * @type {(report: Record<string, any>, round?: Round) => Judgement}
+ */
+function judge(report, round) {
+  const isOverruled = ["unsure", "bad"].includes(lookOfRound(round)) && !round?.result?.storm?.double_charged;
+  return round && isOverruled && report.verdict === "pass"
+    ? { verdict: round.result?.verdict ?? "unknown", finding: describe(round, "", "") }
+    : { verdict: report.verdict, finding: findingOf(report) };
 }
 
 /** @type {(report: Record<string, any>) => string} */
