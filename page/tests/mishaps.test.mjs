@@ -224,8 +224,8 @@ test("mishaps of the talk", (t) =>
           if (beat !== "statement") continue;
           await play(page, "race", 1);
           await shop.stop();
-          const { line, key } = await pressKey(page);
-          assert.deepEqual([line, key], ["No answer. Is the shop still running?", "Try again"]);
+          await pressKey(page);
+          await shows(page, "#line, #key", ["No answer. Is the shop still running?", "Try again"]);
           await shop.run();
           await pressKey(page);
           await isBack();

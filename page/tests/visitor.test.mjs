@@ -41,7 +41,7 @@ test("the first and the last slide", (t) =>
       await fits(page, "first");
       await page.route("**/v1/rounds", (route) => route.abort(), { times: 1 });
       await press(page, "Show me the race");
-      await shows(page, "#line", /^No answer/);
+      await shows(page, "#line", /^The connection to the shop was lost/);
       const { beat, state } = await pressKey(page);
       assert.deepEqual([beat, state], ["purchase", "ready"]);
       assert.deepEqual(await shop.rounds(), []);
