@@ -231,9 +231,28 @@ test("the outcomes in Explore", (t) =>
       await eventually(() => checkLayout(page, "unresolved", SIZES));
       await page.click("#buy-again");
       await shows(page, ".ticket [translate=no]", "Ben");
+      for (const event of ["opera", "bolero"]) await page.selectOption("#events", event);
       await press(page, "Send again");
       await shows(page, "#answers li:last-child .status", "no answer · the same purchase");
       assert.equal((await shop.audit("bolero")).charged, 2);
+    });
+
+    await inBuy("a 201 whose body is cut short leaves the order unknown", "polka", 5, async (page) => {
+      const cut = async (route) => route.fulfill({ response: await route.fetch(), body: '{"id' });
+      await page.route("**/v1/purchases", cut, { times: 1 });
+      await press(page, "Buy");
+      await shows(page, "#answers .status", "no answer");
+      await page.fill("[name=buyer]", "Ben");
+      await press(page, "Buy");
+      await shows(page, ".ticket [translate=no]", "Ana");
+    });
+
+    await inBuy("without a lock, a lost response may hide a second purchase", "minuet", 5, async (page) => {
+      await page.selectOption("#buy [name=strategy]", "none");
+      await loseResponse(page, "Buy");
+      await press(page, "Buy");
+      await shows(page, "#answers li:last-child .status", "no answer");
+      await showsInBoth(page, "unseen", "#repeated", /can buy more than once/, /más de una vez/);
     });
 
     await inBuy("Buy again takes the click that ends the typing of a name", "cumbia", 5, async (page) => {

@@ -55,9 +55,10 @@ export function start() {
   whileShown(find("#sale"), REFRESH_MS, async () => menu.value && refresh());
 }
 
-/** Removes the ticket and the answers, unless the last order is unresolved. */
+/** Removes the ticket and the answers, but no unresolved order. The last order stays with those. */
 export function clear() {
-  orders = orders.slice(-1).filter((order) => order.isUnresolved);
+  const kept = orders.filter((order) => order.isUnresolved || order === orders.at(-1));
+  orders = kept.some((order) => order.isUnresolved) ? kept : [];
   draw();
 }
 
@@ -150,7 +151,8 @@ function drawRow(order, answer) {
   if (!rows.has(answer)) find("#answers").prepend(row);
   rows.set(answer, row);
   // The other requests of an order can tell what has become of an open one.
-  const id = answer.body?.id ?? (isOpen(answer) ? order.purchaseId : undefined);
+  const id =
+    answer.body?.id ?? (isOpen(answer) && !order.mayHaveUnseenPurchase ? order.purchaseId : undefined);
   const status = id && (order.purchases[id]?.status ?? (answer.status === 201 ? "completed" : "pending"));
   const rejected = hasTooFewSeats(answer) ? t("not enough seats") : ifEnglish(slug(answer));
   const [look, state] = STATUSES[status] ?? [isOpen(answer) ? "unsure" : "bad", rejected];

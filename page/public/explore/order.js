@@ -133,6 +133,15 @@ export class Order {
     return [...new Set(this.answers.flatMap(({ body }) => body?.id ?? []))];
   }
 
+  /** Whether a request without a result may have made a second purchase, which the page cannot see. */
+  get mayHaveUnseenPurchase() {
+    const lost = this.answers.filter(
+      (answer) => isOpen(answer) && !answer.body?.id && !answer.body?.purchase_id,
+    );
+    const isUnsafe = this.answers.some(({ body }) => body?.id && !SAFE.includes(body.charge_strategy));
+    return isUnsafe && (lost.length > 0 || this.answers.length < this.sent);
+  }
+
   async send() {
     const { buyer, quantity, card, strategy } = this.fields;
     const body = { buyer, card, items: [{ event_id: this.eventId, quantity: Number(quantity) }] };
@@ -152,6 +161,11 @@ export class Order {
         "{0} requests, {1} purchases: without a distributed lock, several read that the key was new.",
         sent,
         purchaseIds.length,
+      );
+    }
+    if (this.mayHaveUnseenPurchase) {
+      return t(
+        "A response was lost, and this strategy can buy more than once. The audit counts the charges.",
       );
     }
     const bought = answers.find(({ body }) => body?.id);

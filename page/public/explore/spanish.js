@@ -48,6 +48,8 @@ Object.assign(SPANISH, {
   "Seats stay empty: the writes overwrote each other.": "Quedan asientos vacíos: se perdieron escrituras.",
   "But no buyers competed.": "Pero los compradores no compitieron.",
   "This strategy does not promise it.": "Esta estrategia no lo garantiza.",
+  "A response was lost, and this strategy can buy more than once. The audit counts the charges.":
+    "Se perdió una respuesta, y esta estrategia puede comprar más de una vez. La auditoría cuenta los cargos.",
   "The audit has found a broken promise.": "La auditoría encontró una promesa rota.",
   "The audit has no verdict.": "La auditoría no tiene veredicto.",
   "Buyers without a ticket or a refusal: {0}.": "Compradores sin boleto ni rechazo: {0}.",
