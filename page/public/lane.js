@@ -26,6 +26,8 @@ export class Lane {
   /** How many of the sales are in the picture. */
   shown = 0;
   isMoving = false;
+  /** Whether a room's stock shows no lost update. */
+  stockAddsUp = false;
 
   /** The menu offers the strategies of the same half as `preset`. `run(lane)` starts only this lane. */
   constructor(preset, run) {
@@ -50,6 +52,11 @@ export class Lane {
     return this.select.value;
   }
 
+  /** Whether each ticket has its own seat. Equal reads then mean that a hold was released between them. */
+  get hasOwnSeats() {
+    return isSafe(this.strategy) || this.stockAddsUp;
+  }
+
   /** Removes the result. */
   clear() {
     this.dismissed = this.eventId ?? this.dismissed;
@@ -66,7 +73,7 @@ export class Lane {
   /** Starts to show another event, with an empty hall. */
   open(eventId, strategy, capacity) {
     if (eventId && this.eventId === eventId) return;
-    Object.assign(this, { eventId, capacity, sales: new Map(), shown: 0, round: null, awaited: null });
+    Object.assign(this, { eventId, capacity, sales: new Map(), shown: 0, round: null, awaited: null, stockAddsUp: false });
     this.earlier.hidden = true;
     this.select.value = strategy;
     this.card.ariaLabel = strategy;
@@ -116,7 +123,7 @@ export class Lane {
     const sales = [...this.sales.values()].slice(0, this.shown);
     const unit = t((result.sold ?? this.shown) === 1 ? "ticket sold" : "tickets sold");
     const hall = { title, unit, capacity, eventId: this.eventId, size };
-    return drawHall({ ...hall, sales, isSafe: isSafe(this.strategy), soldOut, ...result });
+    return drawHall({ ...hall, sales, isSafe: this.hasOwnSeats, soldOut, ...result });
   }
 
   show() {
@@ -124,7 +131,7 @@ export class Lane {
     this.card.classList.toggle("in-progress", this.round?.status === "running");
     if (!this.round) return;
     const { result } = this.round;
-    const seats = seatBuyers(this.capacity, [...this.sales.values()], isSafe(this.strategy));
+    const seats = seatBuyers(this.capacity, [...this.sales.values()], this.hasOwnSeats);
     const isShared = seats.some((buyers) => buyers.length > 1);
     const staysEmpty = isShared && seats.some((buyers) => !buyers.length) && result?.sold >= this.capacity && result.sold === this.sales.size;
     const broken = result?.oversold ? t("More tickets than seats.") : isShared ? t("Some buyers got the same seat.") : "";

@@ -17,7 +17,7 @@ import * as steps from "./explore/steps.js";
 import { LOCK_ALONE, forSeats, halfOf } from "./strategies.js";
 import { offerTour } from "./talk/race.js";
 import * as timeline from "./timeline.js";
-import { lookOf, sideBySide } from "./verdicts.js";
+import { lookOf, sideBySide, stockAddsUp } from "./verdicts.js";
 import { fill } from "./view.js";
 import { t } from "./words.js";
 
@@ -102,7 +102,9 @@ function showLane(lane, round, other) {
   }
   if (lane.dismissed === round.event_id) return;
   lane.open(round.event_id, round.request.strategy, round.request.capacity);
+  lane.stockAddsUp = Boolean(round.stockAddsUp);
   lane.add(sales.get(round.event_id) ?? []);
+  if (rooms.has(round.id)) lane.move();
   lane.earlier.hidden = !other || isRunning(round) || round.next === other.id || onStage([round, other])[0] !== round;
   // The phones are offered only the newest room.
   if (rooms.has(round.id)) say(lane.status, t(onStage(rooms.values()).at(-1) === round ? "The room buys." : "This sale has ended."));
@@ -192,12 +194,10 @@ function restoreResult() {
 
 function addSales(list) {
   for (const sale of list) {
-    if (!sales.has(sale.event_id)) {
-      sales.set(sale.event_id, []);
-      if (sale.event_id.startsWith("room-")) showRoom(sale.event_id);
-    }
+    if (!sales.has(sale.event_id)) sales.set(sale.event_id, []);
     sales.get(sale.event_id).push(sale);
   }
+  for (const id of new Set(list.map((sale) => sale.event_id))) if (id.startsWith("room-")) showRoom(id);
   for (const old of [...sales.keys()].slice(0, -KEPT_EVENTS)) sales.delete(old);
   for (const lane of lanes) lane.add(list);
   showTimeline();
@@ -230,11 +230,23 @@ async function sellToRoom(strategy) {
 }
 
 async function showRoom(id) {
+  const seen = sales.get(id)?.length ?? 0;
+  if (rooms.has(id)) rooms.get(id).stockAddsUp = false;
+  else if (await isRehearsal(id)) return;
   const { ok, body } = await ask("GET", `/v1/events/${id}`);
   const strategy = id.slice("room-".length, id.lastIndexOf("-"));
   if (!ok) return;
-  rooms.set(id, { id, event_id: id, started_at: body.created_at, request: { strategy, capacity: body.capacity } });
+  // The stock is evidence only for the sales that were known before it was read.
+  if (rooms.has(id) && seen < (sales.get(id)?.length ?? 0)) return;
+  rooms.set(id, { id, event_id: id, started_at: body.created_at, request: { strategy, capacity: body.capacity }, stockAddsUp: stockAddsUp(body) });
   showRounds();
+}
+
+/** Whether a room has sold nothing since the front door started. The stream also has such a room's sales. */
+async function isRehearsal(id) {
+  if (!sales.has(id)) return false;
+  const { body } = await ask("GET", "/v1/room");
+  return sales.get(id)?.every((sale) => sale.read_us / 1000 < Date.parse(body?.cleared_at));
 }
 
 // --- panels ---

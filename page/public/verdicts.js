@@ -103,15 +103,21 @@ export function sideBySide(sales, sideOf) {
  */
 
 /**
+ * A write that has overwritten another one leaves too many seats in the sum.
+ * @type {(event: Room["event"]) => boolean}
+ */
+export const stockAddsUp = ({ capacity, available, held, sold }) =>
+  available + held + sold === capacity && sold <= capacity;
+
+/**
  * Says whether a completed purchase has its seat alone. `number` is missing if the seat number is not known.
  * @param {Room} room
  * @param {{ available_read?: number, read_at?: string, written_at?: string, total_ms?: number }} timings of the purchase
  * @returns {{ look: "" | "good" | "unsure" | "bad", number?: number, times: number }}
  */
 export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, counted, repeated }, timings) {
-  const { capacity, available, held, sold } = event;
-  // A write that has overwritten another one leaves too many seats in the sum.
-  const addsUp = available + held + sold === capacity && sold <= capacity;
+  const { capacity, held, sold } = event;
+  const addsUp = stockAddsUp(event);
   // Once a seat has returned, the number that was read does not name a seat.
   const number =
     timings.available_read && !event.returned ? capacity - timings.available_read + 1 : undefined;
@@ -120,7 +126,7 @@ export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, c
   const writtenBy =
     Date.parse(timings.written_at ?? "") || Date.parse(timings.read_at ?? "") + (timings.total_ms ?? 0);
   const isCurrent = !writtenBy || Date.parse(readAt) > writtenBy;
-  if (isProtected && addsUp) {
+  if (addsUp && (isProtected || times > 1)) {
     // After a hold is released, as for a declined card, two buyers of different seats can read the same
     // number. Only a comparison with all purchases rules that out, except for seat 1: no seat was held then.
     const isKnown = number === 1 || (isCurrent && !held && counted >= sold && times === 1);

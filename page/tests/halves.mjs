@@ -75,6 +75,7 @@ const CASES = [
     hall(2, [], "bad", { sales: times(3, { buyer: "Ana", tickets: 1 }), sold: 3, isSafe: true }),
     /^1 ticket too many 3 1 sold, seat not known$/,
   ],
+  [hall(10, [1, 1, 1], "good", { sold: 2 }), /^One ticket per seat 3$/],
   [hall(10, [], "good", { sold: 10 }), /^One ticket per seat 10$/],
   [
     hall(

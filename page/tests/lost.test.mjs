@@ -2,11 +2,12 @@
 
 import assert from "node:assert/strict";
 import test from "node:test";
-import { SEATED, checkLane } from "./audited.mjs";
+import { SEATED, checkEmpty, checkLane } from "./audited.mjs";
 import { PROJECTOR, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
 import { checkLayout } from "./layout.mjs";
 import { startProxy } from "./proxy.mjs";
 import { eventually } from "./shop.mjs";
+import { play, pressKey, settled } from "./talk.mjs";
 
 test("every ticket is in the picture", (t) =>
   withShop(async ({ shop, visit, present }) => {
@@ -104,5 +105,52 @@ test("every ticket is in the picture", (t) =>
         );
       }
       await checkScreens("room");
+    });
+
+    await t.test("a released hold makes two buyers read one number, but share no seat", async () => {
+      await page.locator("#send [name=capacity]").fill("5");
+      await press(page, "Sell to the room without a lock");
+      await shows(page, ".lane[aria-label=none] .count", 0);
+      const eventId = await shop.newestEvent();
+      await stopTheBank();
+      const declined = shop.buy(eventId, "card_declined").catch(() => {});
+      await holds(eventId, 1);
+      const ana = buy(shop.url, eventId, "Ana");
+      await holds(eventId, 2);
+      await Promise.all([startTheBank(), declined, ana]);
+      await holds(eventId, 0);
+      await buy(shop.url, eventId, "Ben");
+      await shows(page, ".lane[aria-label=none] :is(.finding, .count)", ["Tickets sold so far", 2]);
+    });
+
+    await t.test("a sale that ends after a restart appears, but not on a new page", async () => {
+      const eventId = await shop.newestEvent();
+      await stopTheBank();
+      const lost = buy(shop.url, eventId, "Carla").catch(() => {});
+      await holds(eventId, 1);
+      shop.program.kill("SIGKILL");
+      await Promise.all([lost, shop.ended]);
+      await shop.run();
+      await shows(page, ".lane[aria-label=none] .count", 3);
+      await Promise.all([page.waitForResponse("**/v1/room"), page.reload()]);
+      await page.evaluate(async () => {
+        const { on } = await import("/assets/live.js");
+        for (let second = 0; second < 2; second++) await new Promise((resolve) => on("alive", resolve));
+      });
+      await checkEmpty(page);
+    });
+
+    await t.test("a slide keeps its seats after a restart and a reload", async () => {
+      const talk = await visit(`/#token=${shop.token}`);
+      await settled(talk);
+      await play(talk, "oversold");
+      await pressKey(talk);
+      const sold = Number(await talk.textContent("#picture [data-audit=sold]"));
+      const isSeated = async () => assert.equal(await talk.locator(`#picture ${SEATED}`).count(), sold);
+      await eventually(isSeated);
+      await shop.stop();
+      await shop.run();
+      await talk.reload();
+      await eventually(isSeated);
     });
   }));

@@ -167,6 +167,14 @@ test("a phone is green only if no other purchase has its seat", () =>
     return verdict.look;
   }));
 
+test("equal reads are not a shared seat while the stock adds up", () => {
+  const event = { capacity: 5, available: 3, held: 0, sold: 2 };
+  const repeated = [{ number: 2, times: 2 }];
+  const room = { event, read_at: "2030-01-01T00:00:05Z", is_protected: false, counted: 2, repeated };
+  const verdict = judgeSeat(room, { available_read: 4, written_at: "2030-01-01T00:00:04Z" });
+  assert.deepEqual(verdict, { look: "good", number: undefined, times: 1 });
+});
+
 test("a protected sale gives no seat number to the second buyer who has read it", () => {
   // Ana read 9 while Bob held a seat. His card was declined, so Ben reads 9 too.
   const ben = { available_read: 9, written_at: "2030-01-01T00:00:04Z" };

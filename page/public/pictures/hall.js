@@ -21,7 +21,7 @@ import { LARGE_SEATS_MAX, drawCrowd, drawGrid, drawNames, drawPiles } from "./ha
  * @property {number} capacity at most 1000
  * @property {string} [eventId]
  * @property {Sale[]} [sales] of this event, without repeats
- * @property {boolean} [isSafe] whether the strategy promises one ticket per seat
+ * @property {boolean} [isSafe] whether the strategy or the stock rules out a shared seat
  * @property {number} [sold] the audit's number; without it, the sales are counted
  * @property {number} [soldOut] the buyers who were told "sold out"
  * @property {import("./half.js").Look} [look]
@@ -48,14 +48,15 @@ export function drawHall({
   size,
 }) {
   const seen = sales.reduce((sum, { tickets }) => sum + tickets, 0);
-  const count = sold ?? seen;
-  const missing = { buyer: "", tickets: Math.max(count - seen, 0) };
+  // Anyone can still buy after the audit.
+  const count = Math.max(sold ?? 0, seen);
+  const missing = { buyer: "", tickets: count - seen };
   const seats = seatBuyers(capacity, [...sales, missing], isSafe || verdict === "good");
   const shared = seats.filter((buyers) => buyers.length > 1);
   const look = count > capacity || shared.length ? "bad" : verdict;
 
   const isLarge = capacity <= LARGE_SEATS_MAX;
-  const unplaced = seen + missing.tickets - seats.flat().length;
+  const unplaced = count - seats.flat().length;
   const sharing = isLarge ? 0 : shared.flat().length;
   const standing = [
     {

@@ -24,8 +24,12 @@ export function setPage(name) {
 
 /** Several times the sales of one beat. */
 const SALES_MAX = 1000;
-/** @type {Map<string, Sale>} After a reconnection, the front door sends sales again. */
-const sales = new Map();
+/**
+ * After a reconnection, the front door sends sales again. After a restart it has forgotten them, so the tab
+ * stores them like its slide.
+ * @type {Map<string, Sale>}
+ */
+const sales = new Map(JSON.parse(tabStorage.getItem("talk-sales") ?? "[]"));
 
 /**
  * The shop counts a phone for this long after its last request. A restart forgets those whose screen is off.
@@ -49,6 +53,7 @@ export const feed = {
 function addSales(newer) {
   for (const sale of newer) sales.set(`${sale.event_id} ${sale.short_id} ${sale.buyer}`, sale);
   for (const key of [...sales.keys()].slice(0, -SALES_MAX)) sales.delete(key);
+  tabStorage.setItem("talk-sales", JSON.stringify([...sales]));
 }
 
 /** @param {(name: string, value: any) => void} onMessage is called when `feed` has the message */

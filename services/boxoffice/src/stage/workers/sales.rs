@@ -12,7 +12,6 @@ use tokio::time::timeout;
 
 use super::room::TICKETS_MAX;
 use crate::stage::domain::sales::{Sale, Sales};
-use crate::stage::domain::tally::RoomView;
 use crate::stage::state::Stage;
 use crate::state::AppState;
 use crate::upstream::RECORDS_LEN_MAX;
@@ -37,9 +36,7 @@ pub(crate) async fn watch_room(stage: Stage) {
     let complete = async || {
         if stage.feed.receiver_count() > 0
             && let Ok(view) = stage.room.view(&stage.app, &stage.cleared_at).await
-            && let RoomView { event: Some(room), cleared_at, .. } = view
-            // A room from before a restart may be a rehearsal, until it sells again.
-            && (room.created_at >= cleared_at || stage.sales.tickets_of(&room.id) > 0)
+            && let Some(room) = view.event
             && room.sold <= TICKETS_MAX
         {
             add_missing(&stage.app, &stage.sales, &room.id, room.sold).await;
