@@ -61,7 +61,7 @@ impl Sale {
 
     fn views(&self, key: Option<&IdempotencyKey>) -> impl Iterator<Item = SaleView<'_>> {
         let short_id = shorten_uuids(self.id.as_str());
-        let key_lock = key.map(|key| idempotency::lock_name(&self.buyer, key.as_str()));
+        let key_lock = key.map(|key| shorten_uuids(&idempotency::lock_name(&self.buyer, key.as_str())));
         let locks: Vec<_> = key_lock.into_iter().chain([format!("payment/{short_id}")]).collect();
 
         self.items.by_event().into_iter().map(move |(event_id, tickets)| SaleView {
@@ -192,12 +192,15 @@ mod tests {
     fn each_event_of_a_cart_gets_its_own_tickets_but_not_the_id() {
         let sales = Sales::default();
         let id = "0198c5a2-7b1e-7c3d-9f00-1234567890ab";
-        sales.add(sale(id, &["opera", "gala", "opera"]), None);
+        sales.add(sale(id, &["opera", "gala", "opera"]), IdempotencyKey::parse("key").ok());
 
         let (sent, _) = read(&sales, 0);
         let seats = sent.iter().map(|it| json!([it["event_id"], it["tickets"], it["available_read"]]));
         assert_eq!(Value::from_iter(seats), json!([["gala", 1, 3], ["opera", 2, null]]));
         assert_eq!(sent[0]["short_id"], "…7890ab");
+        // The page finds the buyer by the names in the members' logs, which are shortened too.
+        assert!(sent[0]["locks"][0].as_str().unwrap().starts_with("purchase/…"));
+        assert_eq!(sent[0]["locks"][1], "payment/…7890ab");
         assert!(!json!(sent).to_string().contains(&id[..8]));
     }
 }
