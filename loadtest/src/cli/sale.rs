@@ -22,8 +22,8 @@ Examples:
   loadtest sale --users 200 --increase-rate 20 --run-time 1m
   loadtest sale --strategies atomic,raft --rate 100 --events 1 --seats 500
 
-Without --rate, a sale is a closed-loop test: each user waits for its response, so percentiles understate a stall \
-(coordinated omission). Catch stalls with --threshold 'ticket_max<2s'.
+Without --rate, users wait for responses (closed loop), so percentiles \
+understate a stall (coordinated omission). Add --threshold 'ticket_max<2s'.
 
 The flags from \"Load test\" onwards are goose's: see https://book.goose.rs. Controllers listen only with \
 --telnet-port, --telnet-host, --websocket or --no-autostart. Also supported: --dashboard-host, \
@@ -124,8 +124,8 @@ pub struct SaleArgs {
     #[arg(long, env = "LOADTEST_DETAILS", value_parser = clap::builder::FalseyValueParser::new())]
     pub details: bool,
 
-    /// Exit with 2 if the result is untested, even if a threshold was met. Recommended for CI. To require a
-    /// double-charge test, add --double-clicks and --threshold 'double_charged==0'
+    /// For CI: exit with 2 if the result is untested, even if a threshold was met. To test charges too, add
+    /// --double-clicks and --threshold 'double_charged==0'
     #[arg(long, env = "LOADTEST_STRICT", value_parser = clap::builder::FalseyValueParser::new())]
     pub strict: bool,
 
