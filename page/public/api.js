@@ -43,7 +43,7 @@ export async function ask(method, path, request = {}) {
     });
     const text = await response.text();
     const answer = parse(text);
-    // A proxy has cut the body short, or has sent a page of its own.
+    // A proxy has cut the body short, or has replaced it with an HTML page.
     if (response.ok && answer === null && (text || response.status === 201)) throw new Error("the response is unreadable");
     if (response.status === 401 && mayPrompt && askForToken(token, answer?.detail)) return ask(method, path, request);
     return {

@@ -81,7 +81,7 @@ impl From<StoredRead> for SectionTimings {
             lock_wait_ms: read.lock_wait_us.unwrap_or(0) as f64 / 1000.0,
             read_at: read.read_at_us.and_then(DateTime::from_timestamp_micros),
             available_read: read.available_read,
-            // A row cannot contain the time of its own commit.
+            // These are known only after the insert has committed.
             section_ms: 0.0,
             written_at: None,
         }

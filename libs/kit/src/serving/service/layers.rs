@@ -55,7 +55,8 @@ pub(super) struct Layers {
 /// A service's own check of its callers. It runs within the common layers, because each further axum layer
 /// costs a clone of all inner ones per request.
 pub trait RequestCheck: fmt::Debug + Send + Sync {
-    /// Runs before each of the service's own handlers. An error becomes the response.
+    /// Runs before each of the service's own handlers. An error becomes the response, before the request
+    /// is traced or counted in the metrics.
     fn check<'a>(&'a self, request: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>>;
 
     /// Adds headers to each response, including those of the health checks.
@@ -64,7 +65,7 @@ pub trait RequestCheck: fmt::Debug + Send + Sync {
 
 /// What [`check_and_buffer`] needs.
 #[derive(Clone)]
-struct Admission {
+struct RequestRules {
     service: &'static str,
     long_body_routes: &'static [&'static str],
     check: Option<Arc<dyn RequestCheck>>,
@@ -75,7 +76,7 @@ impl Layers {
         let Self { service, instance, metrics, faults, in_flight_max, long_body_routes, check } = self;
         let served_by = served_by(&instance);
         let metrics = Arc::new(metrics);
-        let admission = Admission { service, long_body_routes, check: check.clone() };
+        let rules = RequestRules { service, long_body_routes, check: check.clone() };
 
         let reject_overload = {
             let metrics = metrics.clone();
@@ -98,7 +99,7 @@ impl Layers {
             .layer(around(move |request| complete_response(check.clone(), request)))
             // Before the limit: a client that sends its body slowly must not count among the requests in
             // progress.
-            .layer(from_fn_with_state(admission, check_and_buffer))
+            .layer(from_fn_with_state(rules, check_and_buffer))
             .layer(HandleErrorLayer::new(reject_overload))
             .load_shed()
             // `concurrency_limit` would limit each route separately. A permit is released when the handler
@@ -155,7 +156,7 @@ pub(super) fn complete_response(
 /// Rejects a request that is meant for another service, or fails the service's own check. Buffers the whole
 /// body, within its size and time limits.
 async fn check_and_buffer(
-    State(Admission { service, long_body_routes, check }): State<Admission>,
+    State(RequestRules { service, long_body_routes, check }): State<RequestRules>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {

@@ -24,7 +24,7 @@ const CACHE_TTL: Duration = Duration::from_millis(500);
 /// an interrupted count.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Counting stops once a room has sold more tickets than this.
-pub(super) const TICKETS_MAX: i64 = 2000;
+pub(crate) const TICKETS_MAX: i64 = 2000;
 
 /// The cached snapshot. It stays locked during a refresh, so that concurrent requests share the result.
 pub(crate) struct Room {

@@ -1,22 +1,18 @@
 //! Reads an event's sales from checkout's records. These are complete, whereas the front door misses the
 //! response of a buyer who disconnects, and of a purchase that finishes in the background.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use serde::Deserialize;
-use service_kit::{Problem, repeat};
+use service_kit::Problem;
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::{EventId, PurchaseId};
 use tokio::time::timeout;
 
-use super::room::TICKETS_MAX;
 use crate::stage::domain::sales::{Sale, Sales};
-use crate::stage::state::Stage;
 use crate::state::AppState;
 use crate::upstream::RECORDS_LEN_MAX;
 
-const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for all of an event's missing sales. A round's result waits for them.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -31,23 +27,8 @@ struct Record {
     status: PurchaseStatus,
 }
 
-/// Adds the room's missing sales while a page is open, until the front door stops.
-pub(crate) async fn watch_room(stage: Stage) {
-    let complete = async || {
-        if stage.feed.receiver_count() > 0
-            && let Ok(view) = stage.room.view(&stage.app, &stage.cleared_at).await
-            && let Some(room) = view.event
-            && room.sold <= TICKETS_MAX
-        {
-            add_missing(&stage.app, &stage.sales, &room.id, room.sold).await;
-        }
-        Ok::<_, Infallible>(())
-    };
-    repeat(ROOM_INTERVAL, stage.app.shutdown.clone(), complete).await;
-}
-
 /// Completes the sales of an event that has `sold` tickets. Reads nothing if none is missing.
-pub(super) async fn add_missing(state: &AppState, sales: &Sales, event_id: &EventId, sold: i64) {
+pub(crate) async fn add_missing(state: &AppState, sales: &Sales, event_id: &EventId, sold: i64) {
     let read = async {
         for id in list(state, event_id).await? {
             if !sales.contains(&id) {
