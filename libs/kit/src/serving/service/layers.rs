@@ -21,7 +21,10 @@ use axum::{
 };
 use futures::future::BoxFuture;
 use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
-use tower_http::{catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer};
+use tower_http::{
+    catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer,
+    validate_request::ValidateRequestHeaderLayer,
+};
 use tracing::{Level, Span, field::Empty};
 
 use super::around::around;
@@ -55,8 +58,7 @@ pub(super) struct Layers {
 /// A service's own check of its callers. It runs within the common layers, because each further axum layer
 /// costs a clone of all inner ones per request.
 pub trait RequestCheck: fmt::Debug + Send + Sync {
-    /// Runs before each of the service's own handlers. An error becomes the response, before the request
-    /// is traced or counted in the metrics.
+    /// Runs before each of the service's own handlers. An error becomes the response.
     fn check<'a>(&'a self, request: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>>;
 
     /// Adds headers to each response, including those of the health checks.
@@ -70,6 +72,11 @@ struct RequestRules {
     long_body_routes: &'static [&'static str],
     check: Option<Arc<dyn RequestCheck>>,
 }
+
+/// The error of a [`RequestCheck`]. It travels with the request through the inner layers, so that the
+/// rejection is traced and counted like a handler's.
+#[derive(Clone)]
+struct FailedCheck(Problem);
 
 impl Layers {
     pub(super) fn apply_to(self, routes: Router) -> Router {
@@ -110,6 +117,7 @@ impl Layers {
             .layer(trace)
             .map_request(propagate_trace)
             .layer(around(move |request| record_metrics(metrics.clone(), request)))
+            .layer(ValidateRequestHeaderLayer::custom(reject_failed_check))
             .map_response(IntoResponse::into_response)
             .layer(CatchPanicLayer::custom(handle_panic));
         routes.layer(stack)
@@ -153,8 +161,8 @@ pub(super) fn complete_response(
     }
 }
 
-/// Rejects a request that is meant for another service, or fails the service's own check. Buffers the whole
-/// body, within its size and time limits.
+/// Rejects a request that is meant for another service. Buffers the whole body, within its size and time
+/// limits. Then runs the service's own check.
 async fn check_and_buffer(
     State(RequestRules { service, long_body_routes, check }): State<RequestRules>,
     mut request: Request,
@@ -176,10 +184,19 @@ async fn check_and_buffer(
     }
     if let Some(check) = check
         && request.extensions().get::<MatchedPath>().is_some()
+        && let Err(problem) = check.check(request.headers(), !request.method().is_safe()).await
     {
-        check.check(request.headers(), !request.method().is_safe()).await?;
+        request.extensions_mut().insert(FailedCheck(problem));
     }
     Ok(next.run(request).await)
+}
+
+#[expect(clippy::result_large_err, reason = "tower-http requires this signature")]
+fn reject_failed_check(request: &mut Request) -> Result<(), Response> {
+    match request.extensions_mut().remove() {
+        Some(FailedCheck(problem)) => Err(problem.into_response()),
+        None => Ok(()),
+    }
 }
 
 fn overloaded() -> Problem {

@@ -228,7 +228,13 @@ async fn every_call_is_checked_and_only_one_of_two_first_callers_is_accepted() {
         testkit::send(request.json(&body)).await
     };
 
-    hold(0, "a", "checkout-1,inventory-another").await.problem(503, "database-mismatch");
+    let mismatched = hold(0, "a", "checkout-1,inventory-another").await.problem(503, "database-mismatch");
+    assert!(mismatched.headers.contains_key("served-by"));
+    let metrics = testkit::send(api.request_on(api.ports().inventory[0], Method::GET, "/metrics")).await.text;
+    let counts_503 =
+        |line: &str| line.starts_with("http_requests_total{") && line.contains(r#"status="503""#);
+    assert!(metrics.lines().any(counts_503), "{metrics}");
+
     let (first, second) = tokio::join!(hold(0, "b", "checkout-1"), hold(1, "c", "checkout-2"));
     let (accepted, rejected) = if first.status == 201 { (first, second) } else { (second, first) };
     accepted.is(201);
