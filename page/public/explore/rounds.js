@@ -102,7 +102,9 @@ export function describe(round, kept, broken) {
   }
   if (lookOf(result) === "good") {
     if (result.verdict === "pass") return kept;
-    const why = result.checks.race ? t("This strategy does not promise it.") : t("But no buyers competed.");
+    const why = result.checks.race
+      ? t("This strategy does not promise it.")
+      : t("But the race did not occur.");
     return `${kept} ${why}`;
   }
   if (lookOf(result) === "bad") return broken || t("The audit has found a broken promise.");
