@@ -61,9 +61,12 @@ struct Change {
 }
 
 /// Returns the edits of every row in a service's tables.
+///
+/// Omits `database_id`. A running service takes an edit of it for a replaced database, and from its next
+/// check on rejects requests. `starts::database_ids` tests that.
 pub(super) fn all(service: &'static str, tables: &[Table]) -> Vec<Edit> {
     let mut edits = Vec::new();
-    for table in tables {
+    for table in tables.iter().filter(|table| table.name != "database_id") {
         // `refused_token` is empty unless a lock holder was paused.
         assert!(!table.rows.is_empty() || table.name == "refused_token", "{} has no row to edit", table.name);
         for row_index in 0..table.rows.len() {
