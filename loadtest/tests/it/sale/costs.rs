@@ -8,18 +8,9 @@ use axum::extract::Request;
 use serde_json::Value;
 
 use crate::proxy::forward;
+use crate::stalls::repeat_until_on_time;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, exit, for_each_concurrent, has_phrase, has_row, loadtest, real_shop, spawn_server};
-
-/// Runs a sale again if a stall made its buyers late, or kept them apart.
-async fn undisturbed(args: &str, dir: &Path) -> (Option<i32>, String) {
-    testkit::repeat_until("the buyers are on time", async || {
-        let (status, output) = crate::repeat_until_contested(&mut command(args, dir)).await;
-        (status == Some(exit::VIOLATION) || !has_phrase(&output, "could not keep up"))
-            .then_some((status, output))
-    })
-    .await
-}
 
 fn read(dir: &Path, name: &str) -> String {
     std::fs::read_to_string(dir.join(name)).unwrap()
@@ -40,7 +31,7 @@ async fn each_strategy_gets_the_same_buyers_and_one_row_in_each_report() {
         "sale --strategies none,raft,row --rounds 2 --rate 10 --quantity 1-4 --events 1 --seats 12 \
          --threshold p99<50 --report-file c.md --report-file c.json --report-file c.html --target {url}"
     );
-    let (status, output) = undisturbed(&args, dir.path()).await;
+    let (status, output) = repeat_until_on_time(&mut command(&args, dir.path())).await;
 
     assert_eq!(status, Some(exit::THRESHOLD_MISSED));
     let report: Value = read(dir.path(), "c.json").parse().unwrap();
@@ -69,7 +60,7 @@ async fn the_last_cart_gets_a_rival_even_at_a_low_rate() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("s.toml"), "rate = 5\nquantity = '2-3'").unwrap();
     let args = format!("sale --script s.toml --events 1 --seats 7 --target {}", shop.shop.base());
-    let (status, output) = undisturbed(&args, dir.path()).await;
+    let (status, output) = repeat_until_on_time(&mut command(&args, dir.path())).await;
 
     assert_eq!(status, Some(exit::OK));
     assert!(has_row(&output, "pass raft"));
@@ -84,7 +75,10 @@ async fn a_frozen_shop_does_not_slow_the_arrivals_and_misses_its_threshold() {
     let arrived = Arc::new(tokio::sync::watch::Sender::new(0));
     let proxy = spawn_server(axum::Router::new().fallback(async move |request: Request| {
         let key = request.headers().get("idempotency-key").and_then(|key| key.to_str().ok());
-        if key.is_some_and(|key| !key.contains("probe")) {
+        if key.is_some_and(|key| key.contains("probe")) {
+            // Each sale begins with a probe, so a repeated one is held back too.
+            arrived.send_replace(0);
+        } else if key.is_some() {
             arrived.send_modify(|count| *count += 1);
             drop(arrived.subscribe().wait_for(|count| *count >= 15).await);
             tokio::time::sleep(Duration::from_millis(300)).await;
@@ -95,7 +89,7 @@ async fn a_frozen_shop_does_not_slow_the_arrivals_and_misses_its_threshold() {
 
     let dir = tempfile::tempdir().unwrap();
     let args = format!("sale --rate 20 --events 1 --seats 30 --threshold p99<250 --target {proxy}");
-    let (status, output) = undisturbed(&args, dir.path()).await;
+    let (status, output) = repeat_until_on_time(&mut command(&args, dir.path())).await;
     assert_eq!(status, Some(exit::THRESHOLD_MISSED));
     assert!(has_row(&output, "pass raft 30 0"));
 }
