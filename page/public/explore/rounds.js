@@ -92,7 +92,7 @@ export const whyUnknown = (round) =>
  * @returns {string}
  */
 export function describe(round, kept, broken) {
-  const { status, progress, result, detail } = round;
+  const { status, request, progress, result, detail } = round;
   if (status === "running") return t(PHASES[progress.phase], progress.answered, progress.expected);
   if (!result) {
     return (
@@ -102,9 +102,11 @@ export function describe(round, kept, broken) {
   }
   if (lookOf(result) === "good") {
     if (result.verdict === "pass") return kept;
-    const why = result.checks.race
-      ? t("This strategy does not promise it.")
-      : t("But the race did not occur.");
+    if (result.checks.race) return `${kept} ${t("This strategy does not promise it.")}`;
+    const why =
+      (request.clicks ?? 1) > 1
+        ? t("But no buyer’s clicks overlapped.")
+        : t("But nobody raced for the last seat.");
     return `${kept} ${why}`;
   }
   if (lookOf(result) === "bad") return broken || t("The audit has found a broken promise.");

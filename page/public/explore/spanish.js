@@ -46,7 +46,8 @@ Object.assign(SPANISH, {
   "More tickets than seats.": "Más boletos que asientos.",
   "Some buyers got the same seat.": "Varios recibieron el mismo asiento.",
   "Seats stay empty: the writes overwrote each other.": "Quedan asientos vacíos: se perdieron escrituras.",
-  "But the race did not occur.": "Pero no hubo carrera.",
+  "But nobody raced for the last seat.": "Pero nadie compitió por el último asiento.",
+  "But no buyer’s clicks overlapped.": "Pero los clics no fueron simultáneos.",
   "This strategy does not promise it.": "Esta estrategia no lo garantiza.",
   "A response was lost, and this strategy can buy more than once. The audit counts the charges.":
     "Se perdió una respuesta, y esta estrategia puede comprar más de una vez. La auditoría cuenta los cargos.",
