@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
-use testkit::{DEADLINE, RETRY_AFTER, StallWatch, eventually, repeat_until};
+use testkit::{DEADLINE, RETRY_AFTER, StallWatch, eventually, repeat_until, report_retry};
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use tokio::process::Command;
 
@@ -28,8 +28,11 @@ pub(crate) async fn repeat_until_on_time(command: &mut Command) -> (Option<i32>,
     repeat_run_until_contested(async || {
         eventually(DEADLINE, "the buyers are on time", async || {
             let (status, output) = run(command).await;
-            let was_late = has_phrase(&output, "the load test could not keep up");
-            (status == Some(exit::VIOLATION) || !was_late).then_some((status, output))
+            if status != Some(exit::VIOLATION) && has_phrase(&output, "the load test could not keep up") {
+                report_retry("because the load test sent its buyers late");
+                return None;
+            }
+            Some((status, output))
         })
         .await
     })

@@ -55,7 +55,9 @@ pub use oversized::oversized_server;
 pub use program::{Program, free_ports};
 pub use relay::{Cut, Relay};
 pub use reply::{Reply, http_client, send, try_send};
-pub use retry::{RETRY_AFTER, Retries, repeat_until, retry_provoked, send_retrying, send_with_retries};
+pub use retry::{
+    RETRY_AFTER, Retries, repeat_until, report_retry, retry_provoked, send_retrying, send_with_retries,
+};
 pub use sample::sample;
 pub use signals::{has_ended, signal};
 pub use skip::{shell_lacks, skip, skip_on_this_system};
