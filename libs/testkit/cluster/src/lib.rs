@@ -6,6 +6,7 @@
 //! *Founders* are the nodes that bootstrap the cluster, and *guests* are spare nodes that a test can add
 //! later. Tests address a node by its zero-based index, founders first. The node at index 0 has id 1.
 
+use std::net::TcpStream;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -110,12 +111,13 @@ impl LockCluster {
 
     /// Stops one node.
     pub async fn stop(&mut self, index: usize) {
-        self.nodes[index].take().expect("the node runs").shutdown().await;
+        stop_node(self.nodes[index].take().expect("the node runs"), &self.configs[index]).await;
     }
 
     /// Stops all running nodes.
     pub async fn stop_all(&mut self) {
-        join_all(self.nodes.iter_mut().filter_map(Option::take).map(Node::shutdown)).await;
+        let nodes = self.nodes.iter_mut().zip(&self.configs);
+        join_all(nodes.filter_map(|(node, config)| Some(stop_node(node.take()?, config)))).await;
     }
 
     /// Stops all nodes, and removes their files.
@@ -183,6 +185,15 @@ impl LockCluster {
         let mut setup = NodeSetup::new(self.configs[index].clone());
         setup.timing = self.timing;
         setup
+    }
+}
+
+/// Stops a node, and waits until its ports are free for a restart. A child process that another test is
+/// spawning holds copies of the listening sockets until its `exec`.
+async fn stop_node(node: Node, config: &NodeConfig) {
+    node.shutdown().await;
+    for addr in [config.client_addr, config.peer_addr] {
+        eventually(DEADLINE, "a closed port", async || TcpStream::connect(addr).err()).await;
     }
 }
 
