@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{COMPARE, REPORTS, ReportedResult, SALE, SCRIPT, consistent_result, folder_with_script};
 use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
-use crate::{command, exit, for_each_concurrent, has_phrase};
+use crate::{command, exit, for_each_concurrent, has_phrase, run};
 
 const SEEDS: u64 = if thorough::enabled!() { 16 } else { 2 };
 
@@ -70,6 +70,8 @@ fn candidate_thresholds(kind: Kind, oversells: bool) -> Vec<Threshold> {
 struct Case {
     kind: Kind,
     oversells: bool,
+    /// A script's VUs. With one, its two purchases never overlap.
+    vus: u32,
     thresholds: Vec<Threshold>,
 }
 
@@ -90,7 +92,7 @@ impl Case {
         let count = if kind == Kind::Compare { 1 } else { rng.random_range(1..=thresholds.len()) };
         thresholds.truncate(count);
         thresholds.shuffle(&mut rng);
-        Self { kind, oversells, thresholds }
+        Self { kind, oversells, vus: if seed % 3 == 1 { 1 } else { 2 }, thresholds }
     }
 
     /// `was_contested` says whether buyers competed, which a script's two purchases need not.
@@ -109,9 +111,10 @@ impl Case {
 
     /// Returns the command line, and the reports that it writes.
     fn command(&self, url: &str) -> (String, &'static [&'static str]) {
-        let k6_rules = || -> Value {
+        let script_variables = || {
             let parts = self.thresholds.iter().map(Threshold::k6_parts);
-            parts.map(|(metric, condition)| (metric, json!([condition]))).collect()
+            let rules: Value = parts.map(|(metric, condition)| (metric, json!([condition]))).collect();
+            format!("-e RULES={rules} -e VUS={}", self.vus)
         };
         match self.kind {
             Kind::Sale => {
@@ -123,8 +126,8 @@ impl Case {
             }
             Kind::Run => (
                 format!(
-                    "run s.js -e RULES={} -e BASE_URL={url} {REPORTS} --summary-export e.json",
-                    k6_rules()
+                    "run s.js {} -e BASE_URL={url} {REPORTS} --summary-export e.json",
+                    script_variables()
                 ),
                 &["r.json", "r.html", "r.md", "e.json"],
             ),
@@ -134,7 +137,7 @@ impl Case {
                 (format!("{COMPARE} --max-p99-ms {limit} --target {url}"), &["report.json", "report.html"])
             }
             Kind::CompareScript => {
-                let args = format!("compare --script s.js -e RULES={} --strategies raft", k6_rules());
+                let args = format!("compare --script s.js {} --strategies raft", script_variables());
                 (format!("{args} --target {url}"), &["script.json"])
             }
         }
@@ -167,9 +170,17 @@ impl Case {
         let toy = ToyShop::start(self.oversells.then_some(Defect::SellsForever)).await;
         let dir = folder_with_script(SCRIPT);
         let (args, names) = self.command(&toy.base());
-        let (status, output) = repeat_until_contested(&mut command(&args, dir.path())).await;
+        let mut command = command(&args, dir.path());
+        let (status, output) = match self.kind {
+            // Nothing makes a script's two purchases overlap, so both outcomes are valid.
+            Kind::Run | Kind::CompareScript => run(&mut command).await,
+            Kind::Sale | Kind::Compare => repeat_until_contested(&mut command).await,
+        };
 
         let was_contested = !has_phrase(&output, "Not tested: the strategy raft");
+        if self.kind == Kind::CompareScript && self.vus == 1 && !self.oversells {
+            assert!(!was_contested, "{self:?}");
+        }
         assert_eq!(status, Some(self.expected_status(was_contested)), "{self:?}");
 
         // A comparison's HTML report shows a passed experiment outside its list of checks, so that list can

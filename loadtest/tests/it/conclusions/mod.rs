@@ -21,17 +21,19 @@ const REPORTS: &str = "--report-file r.html --report-file r.md --report-file r.j
 /// The files that the flags in [`REPORTS`] write.
 const REPORT_FILES: &[&str] = &["r.html", "r.md", "r.json"];
 
-/// A k6 script with two buyers for one seat, and thresholds from the `RULES` variable.
+/// A k6 script with two buyers for one seat, and thresholds from the `RULES` variable. With `VUS=1`, they buy
+/// one after the other.
 const SCRIPT: &str = "import http from 'k6/http'; import { Trend } from 'k6/metrics';
     new Trend('unused');
-    export const options = { scenarios: { all: { executor: 'per-vu-iterations', vus: 2 } }, thresholds: JSON.parse(__ENV.RULES) };
+    const vus = Number(__ENV.VUS ?? 2);
+    export const options = { scenarios: { all: { executor: 'per-vu-iterations', vus, iterations: 2 / vus } }, thresholds: JSON.parse(__ENV.RULES) };
     const post = (path, body) => http.post(__ENV.BASE_URL + path, JSON.stringify(body),
-      { headers: { 'Content-Type': 'application/json', 'Idempotency-Key': `key-${__VU}` } });
+      { headers: { 'Content-Type': 'application/json', 'Idempotency-Key': `key-${body.buyer}` } });
     export function setup() {
       post('/v1/events', { id: 'gala', name: 'Gala', capacity: 1, price: { amount_minor: 1, currency: 'EUR' } });
     }
     export default () => {
-      post('/v1/purchases', { buyer: `buyer-${__VU}`, items: [{ event_id: 'gala', quantity: 1 }], card: 'card_ok' });
+      post('/v1/purchases', { buyer: `buyer-${__VU}-${__ITER}`, items: [{ event_id: 'gala', quantity: 1 }], card: 'card_ok' });
     };";
 
 /// The result parsed from a report.
