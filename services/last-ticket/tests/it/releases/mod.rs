@@ -71,3 +71,4 @@ release!(format_12_v0_11_0, "format-12-v0.11.0");
 release!(format_13_v0_12_0, "format-13-v0.12.0");
 release!(format_14_v0_13_0, "format-14-v0.13.0");
 release!(format_15_v0_14_0, "format-15-v0.14.0");
+release!(format_16_v0_15_0, "format-16-v0.15.0");

@@ -4,7 +4,14 @@ use super::Release;
 
 #[tokio::test]
 async fn a_saved_report_is_rendered_and_serves_as_a_baseline() {
-    let saved = Release("format-15-v0.14.0").file("report.json.gz");
+    tokio::join!(
+        assert_report_opens(Release("format-15-v0.14.0")),
+        assert_report_opens(Release("format-16-v0.15.0"))
+    );
+}
+
+async fn assert_report_opens(release: Release) {
+    let saved = release.file("report.json.gz");
     let dir = tempfile::tempdir().unwrap();
     let markdown_of = async |flags: &str| {
         let mut loadtest = testkit::command(testkit::binary("loadtest"));
