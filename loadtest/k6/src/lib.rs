@@ -80,8 +80,8 @@ pub use http::{Hook, Request};
 pub use life_cycle::Outcome;
 pub use metrics::percentile;
 pub use recording::{Group, Recording, Sample};
-pub use summary::ThresholdResult;
 pub use summary::results::{CheckResult, CustomMetric};
+pub use summary::{ThresholdResult, junit};
 pub use web_dashboard::WebDashboard;
 
 /// Runs a script, and blocks until it has ended. Setting `interrupted` stops it as Ctrl-C stops k6.

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::call::Call;
 use super::{crypto, data, execution, http, k6, metrics, timers};
 use crate::failure::Exit;
-use crate::summary::text;
+use crate::summary::{junit, text};
 
 type BuildExports = for<'js> fn(&Call<'js>) -> Result<Object<'js>>;
 
@@ -178,5 +178,5 @@ fn junit<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let data = call.json(0)?;
     let options = call.json(1)?;
     let suite = options["name"].as_str().unwrap_or("k6 thresholds");
-    call.to_js(text::junit(&data, suite))
+    call.to_js(junit::document(suite, &junit::threshold_cases(&data)))
 }

@@ -2,6 +2,7 @@
 //! from it.
 
 mod json;
+pub mod junit;
 mod meetings;
 pub(crate) mod results;
 pub(crate) mod text;

@@ -75,32 +75,6 @@ pub(crate) fn plain(data: &Value, indent: &str) -> String {
     )
 }
 
-/// Returns each threshold as a test case, for `jUnit`.
-pub(crate) fn junit(data: &Value, suite: &str) -> String {
-    let escape = |text: &str| {
-        text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
-    };
-    let mut cases = String::new();
-    let mut tests = 0;
-    let mut failures = 0;
-    for (name, metric) in members(&data["metrics"]) {
-        for (source, verdict) in members(&metric["thresholds"]) {
-            let is_met = verdict["ok"] == true;
-            let failure = if is_met { "" } else { "<failure message=\"failed\"/>" };
-            tests += 1;
-            if !is_met {
-                failures += 1;
-            }
-            cases +=
-                &format!("<testcase name=\"{} - {}\">{failure}</testcase>\n", escape(name), escape(source));
-        }
-    }
-
-    let counts = format!("tests=\"{tests}\" failures=\"{failures}\"");
-    let suite = format!("<testsuite name=\"{}\" {counts}>\n{cases}</testsuite>", escape(suite));
-    format!("<?xml version=\"1.0\"?>\n<testsuites {counts}>\n{suite}\n</testsuites>\n")
-}
-
 /// Formats the three lines that k6 derives from the `checks` metric.
 fn check_totals(data: &Value, totals: &Value) -> String {
     let passes = number(&totals["passes"]);
