@@ -10,7 +10,7 @@
 // a typed \n also ends a line. It can also be a JSON list or object. BODY is sent as JSON, unless HEADERS has
 // another Content-Type.
 //
-// docs/your-service.md explains the results, and has a complete example.
+// docs/your-service.md has a complete example, and docs/reference/race.md explains the results.
 /* eslint no-unused-vars: off -- the imports are for your steps */
 import http from 'k6/http';
 import { race, show, SEATS } from './race/run.js';

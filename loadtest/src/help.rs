@@ -53,6 +53,8 @@ pub(crate) const HELP: Help = Help {
                 ("--buyers N", "Buyers [default: 20 more than the seats]"),
                 ("--count URL", "Read the true number of tickets from this URL"),
                 ("--count-command CMD", "Or from a command, such as psql"),
+                ("--charges URL", "Read the number of charges from this URL"),
+                ("--payment-proxy PORT=URL", "Lose replies from the payment stub"),
                 ("--rounds N", "Repeat the test; needs --reset"),
                 ("--reset URL", "Send a POST to this URL before each round"),
                 ("--init FILE", "Write a script, for a shop with a login or a cart"),
@@ -109,7 +111,8 @@ pub(crate) const HELP: Help = Help {
     ],
     headings: &[
         ("Purchase request", "--request --header --data --data-raw --data-binary --cookie --insecure"),
-        ("Verdict", "--count --count-command --count-wait --queued --sold-text --refused-text"),
+        ("Verdict", "--count --count-command --count-wait --queued --sold-text --refused-text --seat-field"),
+        ("Payments", "--charges --charges-command --payment-proxy"),
         (
             "Load",
             "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations \

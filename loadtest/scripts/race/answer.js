@@ -7,7 +7,8 @@ import { userTextsIn } from './wording.js';
 
 /**
  * @import { Response } from 'k6/http'
- * @typedef {'first' | 'repeat' | 'probe' | 'crowd' | 'rush' | 'cart' | 'rest' | 'replay' | 'return'} Step
+ * @typedef {'first' | 'repeat' | 'lossy' | 'cart repeat' | 'probe' | 'crowd' | 'rush' | 'cart' | 'rest'
+ *   | 'replay' | 'return'} Step
  * @typedef {object} Answer
  * @property {{number: number, seat: number, quantity: number}} buyer
  * @property {Step} step the part of the run that has sent the purchase
@@ -99,6 +100,11 @@ export function isLost({ status, stated }) {
 /** Whether the answer can be that of a sale. @param {Answer} answer */
 export function isSuccess(answer) {
   return answer.stated !== 'refusal' && !answer.reason && !isLost(answer);
+}
+
+/** Whether the shop says that the payment failed. @param {Answer} answer */
+export function isDeclined({ status, hasRefusedText }) {
+  return status === 402 && !hasRefusedText;
 }
 
 /** @param {Answer} answer @param {string} place */

@@ -189,14 +189,17 @@ export function withRetries(first, purchase, hasKeys = false, retriesMax = 10) {
     status ? !isNamed && (status === 429 || status >= 500) : hasKeys;
   const answers = [...first];
   const { step } = first[0];
-  for (let retry = 1; retriesHelp && answers.every(needsRetry); retry++) {
+  // An error after a lost payment reply concerns only that buyer.
+  let goesOn = retriesHelp || step === 'lossy';
+  for (let retry = 1; goesOn && answers.every(needsRetry); retry++) {
     // The buyers of the crowd retry one by one, so their pauses would add up.
     if (retry > 1 || step !== 'crowd') sleep(retry * (0.15 + Math.random() / 10));
     // The first retry is another rush. Later ones are spread out, so that a busy shop can answer.
     const [answer] = send([purchase], step, retry === 1 && step === 'rush' ? 'the first retry' : '');
     answers.push(answer);
     // A 500 that stays may be the shop's way to refuse.
-    retriesHelp = !needsRetry(answer) || retry < Math.min(retriesMax, answer.status === 500 ? 3 : Infinity);
+    goesOn = !needsRetry(answer) || retry < Math.min(retriesMax, answer.status === 500 ? 3 : Infinity);
+    if (step !== 'lossy') retriesHelp = goesOn;
   }
   return answers;
 }

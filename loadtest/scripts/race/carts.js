@@ -2,22 +2,11 @@
 //
 // Each buyer of the rush then wants two seats, and an odd number is free. So the carts compete, and one of
 // them must find a single seat, whatever their order.
-import { ROUND, SEATS, TWICE, setting } from './settings.js';
+import { ROUND } from './settings.js';
 
 /** @typedef {{buyer: {number: number, quantity: number}}} Purchase */
 
 export const CART_SEATS = 2;
-/** The first buyer needs one seat, the first cart two, the crowd two and the rush three. */
-const SEATS_WITHOUT_REPEATS = 8;
-
-/** Returns how many buyers repeat their purchase, so that the carts have enough seats. */
-export function repeatersBesideCarts() {
-  const repeaters = __ENV.TWICE ? TWICE : Math.max(1, Math.min(TWICE, SEATS - SEATS_WITHOUT_REPEATS));
-  if (SEATS < repeaters + SEATS_WITHOUT_REPEATS) {
-    throw new Error(`with carts, ${setting('SEATS')} must be at least ${repeaters + SEATS_WITHOUT_REPEATS}`);
-  }
-  return repeaters;
-}
 
 /**
  * Returns how many seats the rush must find.

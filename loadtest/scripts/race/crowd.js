@@ -1,13 +1,14 @@
-// Step 3 of a run: buys the seats that the rush must not find. With more seats left, a few workers could sell
+// Step 4 of a run: buys the seats that the rush must not find. With more seats left, a few workers could sell
 // them in full turns, so that no buyers meet at the last one.
-import { isSuccess } from './answer.js';
+import { isDeclined } from './answer.js';
 import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
 import { CART_SEATS, seatsForRush, seatsOfBuyers } from './carts.js';
 import { TICKETS, stableCount } from './count.js';
+import { countSecondTickets, untilAccepted } from './early.js';
 import { BUYERS, ROUND, SEATS, TWICE } from './settings.js';
 import { likelySales } from './shapes.js';
 import { measure, unknown } from './thresholds.js';
-import { buyersOf, readTickets } from './tickets.js';
+import { ofKind, readTickets } from './tickets.js';
 
 /**
  * @import { Answer } from './answer.js'
@@ -28,14 +29,14 @@ const RIVALS_PER_SEAT_MAX = 2;
  * @param {Start} start
  */
 export function leaveLastSeats(shop, start) {
-  start.taken = buyersOf(start.answers.filter(isSuccess)) + start.secondTickets;
   const answers = shop.hasCarts && ROUND > 0 ? buyFirstCart(shop, start) : [];
   const goal = SEATS - seatsForRush(SEATS - start.taken, start.quantity);
   if (ROUND !== 2 && goal > 0) answers.push(...sendCrowd(shop, start, goal));
   while (!shop.hasNamedSeats && start.taken < goal) {
     const own = buy(shop, lateBuyer(start), 'crowd', start.hasKeys);
     answers.push(...own);
-    if (addTaken(shop, start, own) < 1) break;
+    const mayTryAnother = own.some(isDeclined) && start.alone < SEATS;
+    if (addTaken(shop, start, own) < 1 && !mayTryAnother) break;
   }
   if (start.taken !== goal && !shop.hasNamedSeats) unknown.add(1);
   // Each VU gets a copy of `start`, so it keeps only one example.
@@ -62,20 +63,44 @@ export function likelySeats(start, answers) {
 
 /**
  * The rush has carts only if the shop sells this one. If it limits an order's size, their rejection would
- * prove nothing.
+ * prove nothing. Its buyer repeats it, because a shop may handle carts in other code than single seats.
  * @param {Shop} shop
  * @param {Start} start
  */
 function buyFirstCart(shop, start) {
-  const buyer = newBuyer(TWICE + ++start.crowd, 1, { quantity: CART_SEATS });
-  const answers = buy(shop, buyer, 'crowd', start.hasKeys);
+  /** @type {import('./buyer.js').Prepared[]} */
+  const purchases = [];
+  const first = newBuyer(TWICE + ++start.crowd, 1, { quantity: CART_SEATS });
+  const answers = untilAccepted(start, first, (buyer) => {
+    purchases.unshift(prepare(shop, buyer));
+    return withRetries(send([purchases[0]], 'crowd'), purchases[0], start.hasKeys);
+  });
   const seats = addTaken(shop, start, answers);
-  if (seats === CART_SEATS) start.quantity = CART_SEATS;
-  else if (seats !== 0) {
+  if (seats === CART_SEATS) {
+    start.quantity = CART_SEATS;
+    if (TWICE > 0 && !start.secondTickets) answers.push(...repeatCart(shop, start, purchases[0], answers));
+  } else if (seats !== 0) {
     doubt(
       `A cart of ${CART_SEATS} seats raised the ticket count by ${seats}. Check that the shop reads the ` +
         'quantity, and that you count seats, as with sum(quantity), and not orders.',
     );
+  }
+  return answers;
+}
+
+/**
+ * @param {Shop} shop @param {Start} start
+ * @param {import('./buyer.js').Prepared} purchase @param {Answer[]} earlier its answers so far
+ */
+function repeatCart(shop, start, purchase, earlier) {
+  const answers = withRetries(send([purchase], 'cart repeat'), purchase, start.hasKeys);
+  if (shop.hasCount) countSecondTickets(shop, start, start.buyers + CART_SEATS);
+  else {
+    const own = readTickets([...start.answers, ...earlier, ...answers]).readings.slice(-answers.length);
+    if (ofKind(own, 'second ticket', 'unclear repeat').some(({ repeatsId }) => !repeatsId)) {
+      start.secondTickets = CART_SEATS;
+      start.taken += CART_SEATS;
+    }
   }
   return answers;
 }

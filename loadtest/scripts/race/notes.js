@@ -10,12 +10,15 @@ import { check } from 'k6';
  *   secondTickets: number,
  *   isLate?: boolean,
  * }} Count
- * @typedef {{before: number, after: number, expected: number} | {error: string}} Charges
+ * @typedef {{before: number, after: number, expected: number, hasAwaitedRefunds: boolean}
+ *   | {error: string}} Charges
  * @typedef {{
  *   answer?: import('./answer.js').Answer,
  *   doubt?: string,
  *   count?: Count,
  *   charges?: Charges,
+ *   loss?: import('./losses.js').Loss,
+ *   lossDoubt?: string,
  *   isLate?: boolean,
  *   remembersBuyers?: boolean,
  *   hasEnded?: boolean,

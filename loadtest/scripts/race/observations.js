@@ -1,4 +1,4 @@
-// Finds what a user should know beside the verdict. Nothing here changes the verdict.
+// Finds what can hide a race, and what else a user should know beside the verdict.
 import { isCart } from './carts.js';
 import { BODY, HEADERS, SEATS, SOLD_TEXT, URLS } from './settings.js';
 import { soldOutTest } from './shapes.js';
@@ -11,13 +11,20 @@ import { buyersOf, ofKind } from './tickets.js';
  * @param {Reading[]} readings
  */
 export function throttledIn(readings) {
-  return readings.filter(({ status, isNamed }) => !isNamed && (status === 429 || status === 503));
+  return readings.filter(
+    ({ status, isNamed, step }) => !isNamed && (status === 429 || (status === 503 && step !== 'lossy')),
+  );
+}
+
+/** Whether a rate limit kept this buyer out of the rush. @param {import('./answer.js').Answer} answer */
+export function missedRush({ step, status, isNamed }) {
+  return step === 'rush' && status === 429 && !isNamed;
 }
 
 /**
  * Whether all buyers may be one user, whose "already registered" would look like "sold out". With more seats,
  * such a shop sells too few tickets to pass.
- * @param {import('./buyer.js').Shop} shop
+ * @param {{prepare?: unknown}} shop
  */
 export function mayHitUserLimit(shop) {
   const headers = Object.entries(HEADERS).filter(([name]) => !name.endsWith('idempotency-key'));
@@ -53,8 +60,9 @@ export function refusedBeforeSale(readings, hasNamedSeats) {
     const lastSale = lastSales.get(seat);
     if (answer.kind === 'sale' && !lastSale) lastSales.set(seat, answer);
     const isBeforeSale = lastSale && lastSale.batch !== answer.batch;
-    // A cart may not fit where a later buyer does.
-    if (isBeforeSale && !isCart(answer) && !holders.has(answer.buyer.number) && isSoldOut(answer)) {
+    // A cart may not fit where a later buyer does, and a lost reply is another reason for a rejection.
+    const hasOwnReason = isCart(answer) || answer.step === 'lossy';
+    if (isBeforeSale && !hasOwnReason && !holders.has(answer.buyer.number) && isSoldOut(answer)) {
       refused.push(answer);
     }
   }

@@ -1,14 +1,25 @@
 // Prints the evidence and the verdict, for a terminal of 80 columns.
 import { isLost } from './answer.js';
-import { LONG_WAIT_S } from './count.js';
-import { mayHitUserLimit, mayMatchRejections } from './observations.js';
+import { LATE_RETRY, aboutSharedSeat, casesOf } from './cases.js';
+import { mayMatchRejections } from './observations.js';
 import { aboutComparedSeats } from './seats.js';
-import { REFUSED_TEXT, ROUND, SEATS, SOLD_TEXT, TWICE, VERDICT_FILE, setting } from './settings.js';
+import {
+  CASES_FILE,
+  PAYMENT_PROXY_URL,
+  REFUSED_TEXT,
+  ROUND,
+  SEATS,
+  SOLD_TEXT,
+  TWICE,
+  VERDICT_FILE,
+  setting,
+} from './settings.js';
 import { lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
 import { buyersOf, ofKind } from './tickets.js';
 import { judge } from './verdict.js';
 
+/** @import { Case } from './cases.js' */
 /** @import { Reading } from './shapes.js' */
 /** @import { Shop, Summary, Verdict } from './verdict.js' */
 
@@ -25,9 +36,6 @@ const KINDS = [
 ];
 const EXAMPLE_WIDTH = 54;
 const GROUPS_OF_A_KIND_MAX = 5;
-const USER_LIMIT_WARNING =
-  'Warning: all buyers sent the same request, so a per-user limit can hide the race. ' +
-  'Use {buyer} to make them different users, or use more seats than one user may buy.';
 const SOLD_TEXT_WARNING =
   `Warning: ${setting('SOLD_TEXT')} matched responses of different shapes, and no buyer got "sold out". ` +
   'If one of the examples above is not a sale, choose a text that only sales contain.';
@@ -35,7 +43,8 @@ const SOLD_TEXT_WARNING =
 /** @param {Summary} data @param {Shop} shop */
 export function report(data, shop) {
   const verdict = judge(data, shop);
-  const { result } = verdict;
+  const cases = casesOf(verdict, shop);
+  const [{ result }] = cases;
   const meetsThresholds = Object.values(data.metrics).every(({ thresholds }) =>
     Object.values(thresholds ?? {}).every(({ ok }) => ok),
   );
@@ -45,19 +54,17 @@ export function report(data, shop) {
     verdict.conflict,
     verdict.doubt,
     result === 'unknown' && verdict.money?.doubt,
+    result === 'unknown' && verdict.lossDoubt,
     !VERDICT_FILE &&
       meetsThresholds !== (result === 'pass') &&
       'The exit status comes from thresholds, which disagree with this verdict. Use `loadtest race`.',
   ];
   const textWarning = mayMatchRejections(verdict.readings) && SOLD_TEXT_WARNING;
   const sentences = [
-    aboutSeats(verdict),
+    ...verdictLines(cases),
     textWarning,
-    result === 'pass' && mayHitUserLimit(shop) && USER_LIMIT_WARNING,
     aboutRateLimit(verdict),
-    aboutRepeats(verdict),
-    aboutCharges(verdict, shop),
-    result === 'pass' && aboutUntested(verdict, shop),
+    result === 'pass' && aboutUntested(cases),
     aboutEarlyRefusals(verdict),
     result === 'pass' && !shop.hasNamedSeats && aboutComparedSeats(ofKind(verdict.readings, 'sale')),
     !shop.hasCount &&
@@ -68,8 +75,7 @@ export function report(data, shop) {
       'With so few seats, a lost update can go undetected. Use more seats.',
     // `loadtest race` sums up the rounds.
     result === 'pass' && !__ENV.ROUND && 'The last seat was contested once. A short race needs several runs.',
-    verdict.money?.isOvercharged && 'How to charge once: docs/sql-shop.md#buy-and-retry',
-    verdict.isOversold && 'How to fix it: docs/strategies.md#you-may-need-no-lock',
+    aboutSkipping(cases),
   ];
   const paragraphs = [
     table(verdict),
@@ -88,7 +94,36 @@ export function report(data, shop) {
     verdict.throttled.length > 0 && 'throttled',
     verdict.refusedTooEarly > 0 && 'refused-too-early',
   ];
-  return VERDICT_FILE ? { stdout, [VERDICT_FILE]: findings.filter(Boolean).join(' ') } : { stdout };
+  if (!VERDICT_FILE) return { stdout };
+  const forFiles = cases.map((found) => ({ name: found.name, result: found.result, text: textOf(found) }));
+  return {
+    stdout,
+    [VERDICT_FILE]: findings.filter(Boolean).join(' '),
+    [CASES_FILE]: JSON.stringify(forFiles),
+  };
+}
+
+/**
+ * Returns the lines of the cases, worst first, and each failure's fix after its lines. Beside a failure, only
+ * the two basic tests are worth a line.
+ * @param {Case[]} cases
+ */
+function verdictLines(cases) {
+  const always = ['overselling', 'repeats'];
+  const names = cases[0].result === 'fail' ? always : [...always, 'charges', 'lost payment replies'];
+  const shown = cases.filter(
+    ({ name, result }) => result === 'fail' || (result !== 'skipped' && names.includes(name)),
+  );
+  // Two cases can have one cause.
+  return [
+    ...new Set(shown.flatMap(({ line, fix }) => [...line.split('\n'), fix && `How to fix it: ${fix}`])),
+  ];
+}
+
+/** @param {Case} found */
+function textOf({ result, line, reason, fix }) {
+  if (result === 'skipped') return `Not tested (${line}).`;
+  return [line, reason, fix && `How to fix it: ${fix}`].filter(Boolean).join('\n');
 }
 
 /** Lists the answers in groups of one kind and one shape. @param {Verdict} verdict */
@@ -181,17 +216,6 @@ function aboutRun({ meetings, count, readings, competitors, quantity }) {
 }
 
 /** @param {Verdict} verdict */
-function aboutSeats({ least, most, isOversold, isExact, sharedSeat, freeSeats, secondTickets, doubt }) {
-  if (doubt && secondTickets && freeSeats <= 0) {
-    return 'Overselling was not tested: a repeated purchase took the last seat.';
-  }
-  if (doubt) return 'Unknown: could not tell whether your shop oversells.';
-  const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
-  if (!isOversold) return `No oversell: your shop sold ${isExact ? '' : 'at most '}${result}`;
-  return `Oversold: your shop sold ${isExact ? '' : 'at least '}${result}${aboutSharedSeat(sharedSeat)}`;
-}
-
-/** @param {Verdict} verdict */
 function aboutRateLimit({ throttled }) {
   const statuses = [...new Set(throttled.map(({ status }) => status))].sort().join(' or ');
   return (
@@ -216,56 +240,24 @@ function aboutCheck({ least, isOversold, sharedSeat }) {
   return isOversold && sold + aboutSharedSeat(sharedSeat);
 }
 
-/** @param {Verdict['sharedSeat']} shared */
-function aboutSharedSeat(shared) {
-  return shared ? ` Seat ${shared.seat} was sold ${shared.buyers} times.` : '';
+/** @param {Case[]} cases */
+function aboutUntested(cases) {
+  const skipped = cases.filter(
+    ({ result, name }) => result === 'skipped' && (TWICE > 0 || name !== LATE_RETRY),
+  );
+  return (
+    skipped.length > 0 && `Not tested: ${skipped.map(({ name, line }) => `${name} (${line})`).join('; ')}.`
+  );
 }
 
-/** @param {Verdict} verdict */
-function aboutRepeats({ secondTickets, countsOnce, count, money, readings, quantity }) {
-  if (TWICE === 0) return undefined;
-  if (secondTickets) {
-    const hasOneId =
-      count && !ofKind(readings, 'second ticket').length && readings.some(({ repeatsId }) => repeatsId);
-    return (
-      `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.` +
-      (hasOneId
-        ? `\nIts responses show only one. If you counted payments, use ${setting('CHARGES_URL')}.`
-        : '')
-    );
-  }
-  if (!countsOnce) return 'Unknown: could not tell whether a repeated purchase counts twice.';
-  const mayChargeTwice = money?.isOvercharged || money?.doubt;
-  // No cart is repeated, and a shop may handle those in other code.
-  const purchase = `A repeated purchase${quantity > 1 ? ' of one seat' : ''}`;
-  return `${purchase} ${mayChargeTwice ? 'gets no second ticket' : 'counts once'}.`;
-}
-
-/** @param {Verdict} verdict @param {Shop} shop */
-function aboutCharges({ money, result }, { hasCharges }) {
-  const { charges = 0, purchases = 0 } = money ?? {};
-  const total = `${amount(charges, 'charge')} for ${amount(purchases, 'purchase')}`;
-  if (money?.isOvercharged) {
-    return (
-      `Overcharged: your shop kept ${total} that could have tickets. ` +
-      'Buyers were charged twice, or charged without a ticket. ' +
-      'The count must omit refunded payments, and have one per purchase, not per seat. ' +
-      `If refunds take more than ${LONG_WAIT_S} seconds, raise ${setting('COUNT_WAIT')}.`
-    );
-  }
-  if (result === 'pass') return money && `No extra charge: your shop kept ${total}.`;
-  return hasCharges && result === 'unknown' && 'Unknown: could not tell whether each buyer is charged once.';
-}
-
-/** @param {Verdict} verdict @param {Shop} shop */
-function aboutUntested({ quantity }, { hasCharges, hasCarts, hasNamedSeats }) {
-  const withoutCarts = hasNamedSeats ? '{quantity} in place of {seat}' : '{quantity}';
-  const untested = [
-    TWICE === 0 && `repeats (${SEATS === 1 ? '2 seats or more' : setting('TWICE')})`,
-    !hasCharges && `charges (${setting('CHARGES_URL')})`,
-    quantity === 1 && `carts (${hasCarts ? 'the shop rejected one' : withoutCarts})`,
-  ].filter(Boolean);
-  return untested.length > 0 && `Not tested: ${untested.join('; ')}.`;
+/** The payment proxy needs the repeats. @param {Case[]} cases */
+function aboutSkipping(cases) {
+  const hasFailed = cases.some(
+    ({ name, result }) => result === 'fail' && ['repeats', LATE_RETRY].includes(name),
+  );
+  return (
+    hasFailed && !PAYMENT_PROXY_URL && `To skip the test of repeated purchases, add ${setting('TWICE', '0')}.`
+  );
 }
 
 /** @param {Verdict} verdict */

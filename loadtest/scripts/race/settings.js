@@ -24,6 +24,11 @@ export const VUS = BUYERS - CROWD_MIN;
 export const COUNT_WAIT_S = wholeNumber('COUNT_WAIT', 2, 0);
 export const IS_QUEUED = __ENV.QUEUED === '1';
 export const { SOLD_TEXT, REFUSED_TEXT, COUNT_URL, CHARGES_URL, VERDICT_FILE } = __ENV;
+// Only `loadtest race` sets these, for --report-file and --payment-proxy.
+export const { CASES_FILE, PAYMENT_PROXY_URL, PAYMENT_PROXY_CONTROL_URL } = __ENV;
+export const LOSES_REPLIES = Boolean(PAYMENT_PROXY_URL) && ROUND === 1;
+// How many payment calls of a purchase are tested. Each needs a seat.
+export const CALLS_MAX = 4;
 export const SEAT_FIELDS = (__ENV.SEAT_FIELD ?? '')
   .split(',')
   .map((name) => name.trim())

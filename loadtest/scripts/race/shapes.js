@@ -28,7 +28,7 @@ export function readShapes(answers) {
   const successes = all.filter(isSuccess);
   const others = successes.filter(({ shape }) => shape !== last?.shape);
   const firsts = successes.filter(
-    ({ step, buyer }) => step === 'first' && buyer.number === all[0].buyer.number,
+    ({ step, buyer }) => step === 'first' && buyer.number === successes[0].buyer.number,
   );
   // With one seat, no purchase comes before the rush. The sale is then the only shape that differs from the
   // last answer.

@@ -5,15 +5,17 @@ import { md5 } from 'k6/crypto';
 import { Counter, Rate } from 'k6/metrics';
 import { isLost, wordsIn } from './answer.js';
 import { seatsOf } from './carts.js';
+import { mayHitUserLimit, missedRush } from './observations.js';
 import { HAS_MEETING_POINTS } from './redirects.js';
 import { SEATS, VERDICT_FILE, VUS } from './settings.js';
-import { ofKind, readTickets } from './tickets.js';
+import { lateRetryIn, ofKind, readTickets } from './tickets.js';
 
 /** @import { Answer } from './answer.js' */
 
-export const [sold, soldTwice, counted, extraCharges, unknown] = [
+export const [sold, soldTwice, ticketsDenied, counted, extraCharges, unknown] = [
   'sold',
   'sold_twice',
+  'tickets_denied',
   'counted',
   'extra_charges',
   'unknown',
@@ -36,6 +38,7 @@ export function thresholds(hasCount) {
   return {
     [hasCount ? 'counted' : 'sold']: [`count==${SEATS}`],
     sold_twice: ['count==0'],
+    tickets_denied: ['count==0'],
     extra_charges: ['count==0'],
     unknown: ['count==0'],
     iterations: [`count==${VUS}`],
@@ -44,16 +47,21 @@ export function thresholds(hasCount) {
   };
 }
 
-/** @param {Answer} answer a buyer's first in the rush @param {import('./buyer.js').Prepared} purchase */
-export function measureRush(answer, { missesMeeting }) {
+/** @param {Answer[]} answers a buyer's in the rush @param {import('./buyer.js').Prepared} purchase */
+export function measureRush(answers, { missesMeeting }) {
+  const [answer] = answers;
+  if (answers.some(missedRush)) unknown.add(1);
   if (answer.move || (missesMeeting && HAS_MEETING_POINTS)) return;
   noCompetition.add(false, { answer: hashOf(answer) });
 }
 
-/** @param {Answer[]} answers those before and after the rush */
-export function measureSoldOut(answers) {
+/** @param {Answer[]} answers those before and after the rush @param {import('./buyer.js').Shop} shop */
+export function measureSoldOut(answers, shop) {
   if (VERDICT_FILE) return;
-  const refusals = ofKind(readTickets(answers).readings, 'refusal');
+  const { readings } = readTickets(answers);
+  if (mayHitUserLimit(shop)) unknown.add(1);
+  if (!shop.prepare && lateRetryIn(readings) === 'sold out') ticketsDenied.add(1);
+  const refusals = ofKind(readings, 'refusal');
   const soldOut = refusals.find(({ step }) => step === 'cart' || step === 'rest');
   if (soldOut) noCompetition.add(true, { answer: hashOf(soldOut) });
 }

@@ -2,7 +2,7 @@
 // are one ticket. An id is recognised by how its values behave, not by its name.
 import { isLost, valueAt } from './answer.js';
 import { isCart } from './carts.js';
-import { countsDown, lastOf, readShapes } from './shapes.js';
+import { countsDown, lastOf, readShapes, soldOutTest } from './shapes.js';
 
 /** @import { Reading } from './shapes.js' */
 
@@ -29,6 +29,10 @@ export function readTickets(answers) {
   function repeatsId(answer) {
     const first = firstSales.get(answer.buyer.number);
     if (!first || first === answer) return false;
+    // A cart may have its ids in other places, so an equal answer counts too.
+    if (isCart(first) && ids.length > 0 && JSON.stringify(first.words) === JSON.stringify(answer.words)) {
+      return true;
+    }
     return ids.some((place) => valueAt(first, place) && valueAt(answer, place) === valueAt(first, place));
   }
   // A retry shows what became of a lost answer only if the shop repeats a ticket even when it is sold out.
@@ -58,6 +62,21 @@ export function readTickets(answers) {
     repeatsId: repeatsId(answer),
   }));
   return { readings, trustsRetries, isSoldOut: lastOf(all)?.kind === 'refusal' };
+}
+
+/**
+ * Says what a buyer's retry got after the sell-out, if a repeat had returned the ticket before.
+ * @param {Reading[]} readings
+ */
+export function lateRetryIn(readings) {
+  const replays = readings.filter(({ step }) => step === 'replay');
+  const earlier = readings.filter(
+    ({ step, buyer }) => step !== 'replay' && buyer.number === replays[0]?.buyer.number,
+  );
+  const repeats = ofKind(earlier, 'same ticket', 'unclear repeat', 'second ticket');
+  if (ofKind(earlier, 'sale').length === 0 || repeats.length === 0) return undefined;
+  if (ofKind(replays, 'refusal').some(soldOutTest(readings))) return 'sold out';
+  return replays.every(({ kind }) => kind === 'same ticket') ? 'ticket' : undefined;
 }
 
 /** @template {Reading} T @param {T[]} readings @param {Reading['kind'][]} kinds */

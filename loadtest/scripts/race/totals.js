@@ -1,6 +1,6 @@
 // Adds up the tickets that a run has sold. The answers give a lowest and a highest number: "Oversold" must be
 // true of the lowest, and "No oversell" of the highest. With a count, they must agree with it.
-import { isLost } from './answer.js';
+import { isLost, isSuccess } from './answer.js';
 import { isCart, seatsOf, seatsOfBuyers } from './carts.js';
 import { provenSharedSeat } from './seats.js';
 import { REFUSED_TEXT, SEATS, SOLD_TEXT, TEMPLATE, setting } from './settings.js';
@@ -44,11 +44,16 @@ export function byCount({ before, after, secondTickets, isLate }, readings, earl
   const tickets = after - before;
   const sales = ofKind(readings, 'sale');
   const sure = seatsOf(sales) + secondTickets;
-  const later = readings.filter((answer) => answer.kind !== 'refusal' && !early.includes(answer));
+  // `secondTickets` has the seats that repeats took.
+  const isRepeat = (/** @type {Reading} */ { step, kind }) =>
+    step === 'cart repeat' || (step === 'replay' && kind === 'same ticket');
+  const later = readings.filter(
+    (answer) => answer.kind !== 'refusal' && !early.includes(answer) && !isRepeat(answer),
+  );
   const possible = buyersOf(early) + secondTickets + seatsOf(later);
   const purchases = {
     least: sales.length + secondTickets,
-    most: Math.min(buyersOf(early) + secondTickets + later.length, Math.max(tickets, sure)),
+    most: Math.min(buyersOf(early) + secondTickets + purchasesIn(later), Math.max(tickets, sure)),
   };
   // The count must show that all unclear answers have a ticket, or none. An error that the last buyer also
   // gets is ignored.
@@ -110,12 +115,28 @@ export function byAnswers(readings, isSoldOut, shop) {
   return {
     least,
     most,
-    purchases: { least, most: possible.length },
+    purchases: { least, most: purchasesIn(possible) },
     // If the shop is sold out with fewer buyers than seats, the repeats have taken the others.
-    secondTickets: doubt ? ofKind(readings, 'second ticket').length : possible.length - buyersOf(possible),
+    secondTickets: doubt ? seatsOf(ofKind(readings, 'second ticket')) : most - seatsOfBuyers(possible),
     sharedSeat: provenSharedSeat(sure) ?? sharedSeatOf(sure, shop),
     doubt,
   };
+}
+
+/** An error after a lost payment reply counts only through `undecidedIn`. @param {Reading[]} answers */
+function purchasesIn(answers) {
+  return answers.filter((answer) => answer.step !== 'lossy' || !isLost(answer)).length;
+}
+
+/**
+ * Counts the buyers who lost a payment reply and got no ticket, but whose seat nobody else got. The shop may
+ * be holding it until it learns the payment's outcome.
+ * @param {Reading[]} readings
+ */
+export function undecidedIn(readings) {
+  const lossy = readings.filter(({ step }) => step === 'lossy');
+  const unsold = SEATS - seatsOf(ofKind(readings, 'sale', 'second ticket'));
+  return Math.max(0, Math.min(buyersOf(lossy) - buyersOf(lossy.filter(isSuccess)), unsold));
 }
 
 /**

@@ -1,17 +1,17 @@
-// Decides the verdict. A pass needs buyers who competed for the last seat, totals that rule out an oversell
-// and, if the charges are counted, one for each purchase.
-import { isLost, isSuccess } from './answer.js';
+// Weighs the evidence of a run, from which cases.js words the verdict. A pass needs buyers who competed for
+// the last seat, totals that rule out an oversell and, if the charges are counted, one for each purchase.
+import { isDeclined, isLost, isSuccess } from './answer.js';
 import { isCart, seatsForRush, seatsOf, seatsOfBuyers } from './carts.js';
 import { judgeCharges } from './charges.js';
 import { notesIn } from './notes.js';
-import { refusedBeforeSale, throttledIn } from './observations.js';
+import { mayHitUserLimit, missedRush, refusedBeforeSale, throttledIn } from './observations.js';
 import { aboutMove } from './redirects.js';
 import { doubtAboutSeats } from './seats.js';
 import { IS_QUEUED, ROUND, SEATS, TWICE, VUS, setting } from './settings.js';
 import { lastOf, soldOutTest } from './shapes.js';
-import { oneLine } from './text.js';
-import { buyersOf, ofKind, readTickets } from './tickets.js';
-import { CHECK_STOCK, TELL_APART, aboutUnknown, byAnswers, byCount } from './totals.js';
+import { amount, oneLine } from './text.js';
+import { buyersOf, lateRetryIn, ofKind, readTickets } from './tickets.js';
+import { CHECK_STOCK, TELL_APART, aboutUnknown, byAnswers, byCount, undecidedIn } from './totals.js';
 
 /**
  * @import { Group } from './notes.js'
@@ -25,9 +25,13 @@ import { CHECK_STOCK, TELL_APART, aboutUnknown, byAnswers, byCount } from './tot
  * }} Meeting
  * @typedef {{values: Record<string, number>, thresholds?: Record<string, {ok: boolean}>}} Metric
  * @typedef {{root_group: Group, metrics: Record<string, Metric>, meeting_points?: Meeting[]}} Summary
- * @typedef {{hasCount: boolean, hasCharges: boolean, hasNamedSeats: boolean, hasCarts: boolean}} Shop
+ * @typedef {ReturnType<typeof import('./plan.js').shopOf>} Shop
  * @typedef {ReturnType<typeof judge>} Verdict
  */
+
+const USER_LIMIT =
+  'All buyers sent the same request, so a per-user limit can hide the race. ' +
+  'Use {buyer} to make them different users, or use more seats than one user may buy.';
 
 /** @param {Summary} data @param {Shop} shop */
 export function judge(data, shop) {
@@ -48,7 +52,7 @@ export function judge(data, shop) {
   if (count) count.isLate = notes.some((note) => note.isLate);
   const tickets = count ? byCount(count, readings, early, shop) : byAnswers(readings, isSoldOut, shop);
   const taken = readings.filter(({ kind }) => kind !== 'refusal' && kind !== 'retried');
-  const served = [...early, ...taken.filter(({ step }) => step === 'crowd')];
+  const served = [...early, ...taken.filter(({ step }) => step === 'lossy' || step === 'crowd')];
   const freeSeats = shop.hasNamedSeats
     ? 1
     : SEATS - (count?.beforeRush ?? seatsOfBuyers(served) + tickets.secondTickets);
@@ -76,13 +80,20 @@ export function judge(data, shop) {
   }
   const isExact = !doubt && tickets.least === tickets.most;
   const charges = notes.find((note) => note.charges)?.charges;
+  const losses = notes.flatMap(({ loss }) => loss ?? []);
+  const undecided = undecidedIn(readings);
+  const purchases = { least: tickets.purchases.least, most: tickets.purchases.most + undecided };
   // After a timeout or a failed step, a purchase can still be on its way to a ticket or a refund.
-  const money = charges && ROUND > 0 && !doubt ? judgeCharges(charges, tickets.purchases) : undefined;
+  const money = charges && ROUND > 0 && !doubt ? judgeCharges(charges, purchases, losses) : undefined;
   // The check of a reset has no burst. In the other rounds, a redirect also explains the doubts below.
   const move = readings.find((answer) => answer.move)?.move;
   if (move && ROUND > 0) doubt ??= aboutMove('the purchases', move);
+  if (undecided && tickets.doubt && tickets.least < SEATS) doubt ??= aboutUndecided(undecided);
   doubt ??= hasSucceeded ? tickets.doubt : whyNoSuccess(readings);
+  const limited = buyersOf(readings.filter(missedRush));
   if (ROUND > 0) {
+    if (limited) doubt ??= aboutRateLimit(limited);
+    if (mayHitUserLimit(shop)) doubt ??= USER_LIMIT;
     if (TWICE > 0 && !wasRepeated) {
       doubt ??= 'The shop rejected the first buyers, so no purchase could be repeated.';
     }
@@ -98,27 +109,30 @@ export function judge(data, shop) {
       doubt ??=
         'The purchases did not overlap. If an earlier step reserves the seat, give it the tag `together`.';
     }
-    if (__ENV.ROUND && taken[0]?.step === 'rest') {
+    if (__ENV.ROUND && taken[0]?.step === 'rest' && !readings.some(isDeclined)) {
       doubt ??=
         'The first sale came after the final burst. Does the reset return too early? If not, use more seats.';
     }
   }
 
   const isOversold = tickets.least > SEATS || Boolean(tickets.sharedSeat);
+  const cartRepeats = readings.filter(({ step }) => step === 'cart repeat');
   const areRepeatsClear = count
     ? isExact
-    : ofKind(early, 'unknown', 'order', 'unclear repeat', 'retried').length === 0;
+    : ofKind([...early, ...cartRepeats], 'unknown', 'order', 'unclear repeat', 'retried').length === 0;
   const countsOnce = !doubt || (isOversold && wasRepeated && areRepeatsClear);
   const seatDoubt = hasSucceeded && doubtAboutSeatsIn(readings);
   if (seatDoubt) doubt = doubt ? `${doubt}\n${seatDoubt}` : seatDoubt;
-  const hasFailed = isOversold || tickets.secondTickets > 0 || money?.isOvercharged;
-  const unlessFailed = doubt || money?.doubt ? 'unknown' : 'pass';
   return {
     ...tickets,
-    result: hasFailed ? 'fail' : unlessFailed,
     readings,
     count,
     money,
+    // The charges are right only if the purchases are known, and if some buyers lost a race.
+    moneyDoubt: money?.doubt ?? doubt,
+    losses,
+    lossDoubt: notes.find((note) => note.lossDoubt)?.lossDoubt,
+    lateRetry: lateRetryIn(readings),
     meetings,
     freeSeats,
     quantity,
@@ -128,7 +142,7 @@ export function judge(data, shop) {
     countsOnce,
     competitors: haveMet ? competitors : 0,
     doubt: isOversold ? undefined : doubt,
-    throttled: isOversold ? [] : throttledIn(readings),
+    throttled: isOversold || doubt === aboutRateLimit(limited) ? [] : throttledIn(readings),
     // In an oversold shop, a lost update explains why a seat came back.
     refusedTooEarly: isOversold || tickets.doubt ? 0 : refusedBeforeSale(readings, shop.hasNamedSeats),
     remembersBuyers: notes.some((note) => note.remembersBuyers),
@@ -196,5 +210,21 @@ function whyNoCompetition(stopped) {
     `Too few buyers got a ticket or "sold out". Others got:\n${oneLine(stopped.text, 300)}\n` +
     (stopped.reason ? `That looks like a ${stopped.reason}. ` : '') +
     `If this response means "sold out", identify it with ${setting('REFUSED_TEXT', 'TEXT')}.`
+  );
+}
+
+/** @param {number} buyers */
+function aboutRateLimit(buyers) {
+  return (
+    `${amount(buyers, 'buyer')} in the final burst got 429. A rate limit can hide the race, because it spaces ` +
+    'out buyers who share an IP address. Turn it off for this test.'
+  );
+}
+
+/** @param {number} purchases */
+function aboutUndecided(purchases) {
+  return (
+    `After a lost payment reply, ${amount(purchases, 'purchase')} got no ticket, and nobody else got the seat. ` +
+    `If the shop reconciles such payments later, count the tickets, and raise ${setting('COUNT_WAIT')}.`
   );
 }

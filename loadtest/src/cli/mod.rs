@@ -6,6 +6,7 @@ mod command_as_typed;
 mod compare;
 mod flag_or_default;
 pub(crate) mod parse;
+mod proxy_route;
 mod race;
 mod sale;
 mod shop;
@@ -20,6 +21,7 @@ pub(crate) use self::command_as_typed::CommandLine;
 pub use self::command_as_typed::Typed;
 pub use self::compare::CompareArgs;
 pub use self::flag_or_default::Given;
+pub(crate) use self::proxy_route::ProxyRoute;
 pub(crate) use self::race::CURL;
 pub use self::race::RaceArgs;
 pub use self::sale::SaleArgs;
@@ -54,9 +56,10 @@ pub enum Command {
     /// With --script, run a k6 script once per strategy instead.
     #[command(after_help = compare::HELP)]
     Compare(CompareArgs),
-    /// Test whether your own shop oversells
+    /// Test whether your own shop oversells or charges twice
     ///
-    /// It can also test whether a repeated purchase gets a second ticket.
+    /// Buyers compete for the last seat, and repeat their purchases. With a payment stub, it also counts the
+    /// charges, and loses payment replies.
     #[command(after_help = race::HELP)]
     Race(RaceArgs),
     /// Run a k6 script on goose, against any HTTP server

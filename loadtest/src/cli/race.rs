@@ -32,6 +32,8 @@ Examples:
     --count-command 'psql shop -c "select count(*) from tickets"'
   loadtest race localhost:3000/buy --seats 10 -d 'user={buyer}&n={quantity}' \
     --count 'localhost:3000/stats#seats_sold' --charges localhost:4000/payments
+  loadtest race localhost:3000/buy --seats 20 --report-file race.xml \
+    --charges 'localhost:4000/charges#kept' --payment-proxy 4001=localhost:4000
   loadtest race localhost:3000/buy --seats 10 \
     --rounds 10 --reset localhost:3000/reset
   loadtest race --init
@@ -39,9 +41,9 @@ Examples:
 You can paste a browser's "Copy as cURL" after `loadtest race --seats 10`.
 All buyers then share your login, and the shop cannot replace a pasted cookie.
 
-Exit status (docs/reference/reports.md explains the verdicts):
+Exit status (docs/reference/race.md explains the verdicts):
   0  buyers competed for the last seat, and no race was found
-  1  oversold, overcharged, or a repeated purchase got a second ticket
+  1  oversold, overcharged, or a retry got a second ticket or "sold out"
   2  unknown; the output says why
   3  usage error, environment problem, or interrupted run"#;
 
@@ -166,6 +168,13 @@ pub struct RaceArgs {
     #[arg(conflicts_with = "charges")]
     pub charges_command: Option<String>,
 
+    /// Test lost payment replies: forward this port to your payment stub, as in 4001=http://127.0.0.1:4000,
+    /// and drop a few replies. Point the shop's payment URL at the port. Needs a charge count and 9 seats
+    /// [default address: 127.0.0.1]
+    #[arg(long, env = "LOADTEST_RACE_PAYMENT_PROXY", hide_env_values = true)]
+    #[arg(value_name = "[ADDRESS:]PORT=URL")]
+    pub payment_proxy: Option<String>,
+
     /// How long a count must be stable to be final; 5 times as long while tickets are missing or the charges
     /// are off (max 20) [default: 2]
     #[arg(long, env = "LOADTEST_RACE_COUNT_WAIT", value_name = "SECONDS")]
@@ -207,6 +216,10 @@ pub struct RaceArgs {
     /// buyers with the same value count as an oversell. `none` disables the comparison
     #[arg(long, env = "LOADTEST_RACE_SEAT_FIELD", value_name = "FIELD")]
     pub seat_field: Option<String>,
+
+    /// Write a report: .json, or .xml for JUnit; repeatable
+    #[arg(long, env = "LOADTEST_RACE_REPORT_FILE", value_name = "FILE", conflicts_with = "init")]
+    pub report_file: Vec<PathBuf>,
 
     /// Create a script for extra steps such as a login, with its modules in a `race` folder, and exit
     /// [default: own-shop.js]

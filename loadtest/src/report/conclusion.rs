@@ -1,8 +1,9 @@
-//! Renders a [`Conclusion`] as terminal text, Markdown and HTML.
+//! Renders a [`Conclusion`] as terminal text, Markdown, HTML and JUnit XML.
 
 use askama::Template;
 use buyers::Verdict;
 use buyers::judge::{Check, Kind};
+use goose_k6::junit::{self, Case, CaseResult};
 use ticketing_types::plural;
 
 use super::colors::Colors;
@@ -44,6 +45,21 @@ impl Banner<'_> {
 }
 
 impl Conclusion {
+    /// Renders each check as a test case.
+    pub(super) fn junit(&self) -> String {
+        let cases = self.checks.iter().map(|check| Case {
+            name: check.rule.clone(),
+            result: match check.verdict {
+                Verdict::Pass => CaseResult::Pass,
+                Verdict::Damage | Verdict::Fail => CaseResult::Failure,
+                Verdict::Incomplete | Verdict::Unknown => CaseResult::Error,
+                Verdict::Skipped | Verdict::Untested => CaseResult::Skipped,
+            },
+            message: check.observed.clone(),
+        });
+        junit::document("loadtest", &cases.collect::<Vec<_>>())
+    }
+
     /// Formats one line per threshold, then the result. Audit checks appear in the command's own tables.
     pub(crate) fn text(&self) -> String {
         self.colored_text(Colors::Off)

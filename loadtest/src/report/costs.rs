@@ -50,6 +50,7 @@ impl Costs {
             Format::Html => Page { costs: self, conclusion }.to_string(),
             Format::Markdown => self.markdown(conclusion),
             Format::Json => with_result(json!(self), conclusion),
+            Format::Junit => conclusion.junit(),
         });
         contents.map(Some).collect()
     }

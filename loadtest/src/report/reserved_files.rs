@@ -54,6 +54,8 @@ pub(crate) enum Format {
     Html,
     Markdown,
     Json,
+    /// JUnit XML. It has only the conclusion's checks.
+    Junit,
 }
 
 impl ReservedFiles {
@@ -144,7 +146,7 @@ impl ReportFile {
         }
     }
 
-    /// Renders the placeholder report for a run without statistics.
+    /// Renders the report of a run without statistics.
     fn notice(&self, conclusion: &Conclusion) -> String {
         match (self.format, &self.baseline) {
             (Format::Html, _) => format!(
@@ -154,6 +156,7 @@ impl ReportFile {
                 conclusion.html_of_all()
             ),
             (Format::Markdown, _) => format!("# Load test\n\n{}", conclusion.markdown()),
+            (Format::Junit, _) => conclusion.junit(),
             (Format::Json, None) => format!("{:#}\n", json!({ "result": conclusion })),
             (Format::Json, Some(baseline)) => {
                 let reason = format!("{} The figures are those of the baseline.", conclusion.reason);

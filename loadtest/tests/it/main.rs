@@ -24,6 +24,7 @@ mod sale;
 mod separate_shop;
 mod signals_and_env;
 mod stalls;
+mod tls_server;
 mod verdicts;
 
 use std::path::Path;

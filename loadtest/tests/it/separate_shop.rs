@@ -10,6 +10,7 @@ use testkit::{DEADLINE, Program};
 pub(crate) struct MultiProcessShop {
     /// The URL of the edge service, where requests enter.
     pub(crate) front_door_url: String,
+    pub(crate) gateway_url: String,
     /// The processes, in the order in which they were started.
     pub(crate) processes: Vec<Program>,
     pub(crate) folder: TempDir,
@@ -19,8 +20,17 @@ impl MultiProcessShop {
     /// Starts the shop and two lock clusters with one member each. `flags` returns an instance's extra flags,
     /// given its service, its index (0 or 1) and the URLs of both clusters.
     pub(crate) async fn start(flags: impl Fn(&str, usize, &[String]) -> String) -> Self {
+        Self::start_with(None, flags).await
+    }
+
+    /// Like [`Self::start`], but billing calls `payment_url` instead of the gateway, if there is one.
+    pub(crate) async fn start_with(
+        payment_url: Option<&str>,
+        flags: impl Fn(&str, usize, &[String]) -> String,
+    ) -> Self {
         let mut shop = Self {
             front_door_url: String::new(),
+            gateway_url: String::new(),
             processes: Vec::new(),
             folder: tempfile::tempdir().unwrap(),
         };
@@ -40,7 +50,7 @@ impl MultiProcessShop {
         for service in ["inventory", "billing", "checkout"] {
             let upstream_flags = match service {
                 "inventory" => String::new(),
-                "billing" => format!("--gateway-urls {gateway}"),
+                "billing" => format!("--gateway-urls {}", payment_url.unwrap_or(&gateway)),
                 _ => format!("--inventory-urls {} --billing-urls {}", urls["inventory"], urls["billing"]),
             };
             let args = |index| {
@@ -66,6 +76,7 @@ impl MultiProcessShop {
             .serve(&format!("boxoffice {services} --gateway-url {gateway} --lock-urls {}", clusters[0]))
             .await;
         testkit::wait_ready(DEADLINE, &shop.front_door_url).await;
+        shop.gateway_url = gateway;
         shop
     }
 

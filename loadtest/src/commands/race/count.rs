@@ -1,8 +1,8 @@
 //! Runs `--count-command` and `--charges-command`, which print a count, on behalf of the race script.
 //!
-//! A k6 script cannot start a program, so this module serves the command's output on loopback, under a random
-//! path. It ignores the request's content, so the shop cannot inject text into the command. The command and
-//! its stderr may contain a password, and are never printed.
+//! A k6 script cannot start a program, so this module serves the command's output. It ignores the request's
+//! content, so the shop cannot inject text into the command. The command and its stderr may contain a
+//! password, and are never printed.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -11,37 +11,21 @@ use anyhow::{Context as _, bail, ensure};
 use axum::http::StatusCode;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt as _;
-use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
-use tokio::task::JoinSet;
+
+use super::script_server::ScriptServer;
 
 /// How long a count command or a reset may take.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
 
-/// The loopback server. Dropping it stops it.
-pub(super) struct Server {
-    pub(super) url: String,
-    _task: JoinSet<std::io::Result<()>>,
-}
-
-impl Server {
-    /// Starts a server that runs `command` for each GET request, and returns 502 if it fails.
-    pub(super) async fn start(flag: &'static str, command: String) -> anyhow::Result<Self> {
-        let listener =
-            TcpListener::bind("127.0.0.1:0").await.with_context(|| format!("{flag}: cannot open a port"))?;
-        let path = format!("/{:x}", rand::random::<u128>());
-        let url = format!("http://{}{path}", listener.local_addr()?);
-
-        let handler = async move || {
-            let output = run_shell(&command, Stdio::piped(), TIMEOUT).await;
-            output.map_err(|error| (StatusCode::BAD_GATEWAY, format!("{flag}: {error:#}")))
-        };
-        let routes = axum::Router::new().route(&path, axum::routing::get(handler));
-        let mut task = JoinSet::new();
-        task.spawn(axum::serve(listener, routes).into_future());
-        Ok(Self { url, _task: task })
-    }
+/// Starts a server that runs `command` for each GET request, and returns 502 if it fails.
+pub(super) async fn serve(flag: &'static str, command: String) -> anyhow::Result<ScriptServer> {
+    let handler = async move || {
+        let output = run_shell(&command, Stdio::piped(), TIMEOUT).await;
+        output.map_err(|error| (StatusCode::BAD_GATEWAY, format!("{flag}: {error:#}")))
+    };
+    ScriptServer::start(axum::routing::get(handler)).await
 }
 
 /// Runs a shell command with a timeout. Returns its output, which is empty unless `stdout` is piped.

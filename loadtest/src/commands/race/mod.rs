@@ -6,8 +6,11 @@
 
 mod count;
 mod files;
+mod payment_proxy;
+mod reports;
 mod reset;
 mod rounds;
+mod script_server;
 mod variables;
 
 use std::path::Path;
@@ -15,16 +18,22 @@ use std::process::Stdio;
 use std::{env, fs};
 
 use anyhow::{Context as _, bail, ensure};
+use buyers::judge::Check;
 use goose_k6::Exit;
 use kit_output::{errln, out, outln};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{ChildStderr, Command};
 
-use crate::cli::RaceArgs;
+use self::payment_proxy::PaymentProxy;
+use crate::cli::{ProxyRoute, RaceArgs};
 
 /// Environment variable with the path to which the script writes `pass`, `fail` or `unknown`. Space-separated
 /// observations such as `throttled` can follow, which set the flags of [`Outcome`].
 const VERDICT_FILE_VAR: &str = "VERDICT_FILE";
+/// Environment variable with the path to which the script writes its test cases, for `--report-file`.
+const CASES_FILE_VAR: &str = "CASES_FILE";
+/// Environment variable with the payment URL that the shop must use, for `--payment-proxy`.
+const PROXY_URL_VAR: &str = "PAYMENT_PROXY_URL";
 /// Environment variable with the round number. In round 0, the script only checks the reset.
 const ROUND_VAR: &str = "ROUND";
 
@@ -41,6 +50,8 @@ struct Outcome {
     verdict: Verdict,
     /// The text for the user.
     report: String,
+    /// The verdict on each thing that can be tested, worst first. Only for `--report-file`.
+    cases: Vec<Check>,
     /// Whether a returning buyer is shown a ticket although the shop is sold out. Only round 0 tests this.
     remembers_buyers: bool,
     /// Whether the report warns that a rate limit can hide the race.
@@ -56,18 +67,32 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
         return Ok(0);
     }
 
+    // From here on, no error leaves an earlier run's pass in a report.
+    let mut reports = reports::reserve(&args.report_file)?;
+    let Outcome { verdict, report, cases, .. } = reports.record_error(run_test(args).await)?;
+    out!("{report}");
+    if verdict == Verdict::Pass {
+        print_repeat_advice(args);
+    }
+    reports::write(&mut reports, verdict, cases)?;
+    Ok(verdict as u8)
+}
+
+/// Starts the servers that the script needs, and runs its rounds.
+async fn run_test(args: &RaceArgs) -> anyhow::Result<Outcome> {
     let mut variables = variables::from_args(args)?;
-    // They serve until the run ends.
+    // The servers and the proxy stop when this function returns.
     let mut count_servers = Vec::new();
     for (flag, shell_command, url_var, is_command_var) in [
         ("--count-command", &args.count_command, "COUNT_URL", "COUNT_IS_COMMAND"),
         ("--charges-command", &args.charges_command, "CHARGES_URL", "CHARGES_IS_COMMAND"),
     ] {
         let Some(shell_command) = shell_command else { continue };
-        let server = count::Server::start(flag, shell_command.clone()).await?;
+        let server = count::serve(flag, shell_command.clone()).await?;
         variables.extend([(url_var, server.url.clone()), (is_command_var, "1".to_owned())]);
         count_servers.push(server);
     }
+    let _proxy = start_proxy(args, &mut variables).await.context("--payment-proxy")?;
 
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let built_in_script = folder.path().join("own-shop.js");
@@ -78,16 +103,34 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     let script = args.script.as_ref().unwrap_or(&built_in_script);
 
     let mut command = build_command(args, script, variables)?;
-    let Outcome { verdict, report, .. } = if has_rounds(args) {
-        rounds::run(args, &mut command).await?
+    if has_rounds(args) { rounds::run(args, &mut command).await } else { run_once(args, &mut command).await }
+}
+
+/// Starts the payment proxy if its flag is set, and adds its URLs to the script's `variables`.
+async fn start_proxy(
+    args: &RaceArgs,
+    variables: &mut Vec<(&str, String)>,
+) -> anyhow::Result<Option<PaymentProxy>> {
+    let Some(text) = &args.payment_proxy else { return Ok(None) };
+    // clap would print an invalid value, which may contain a password.
+    let route: ProxyRoute = text.parse().map_err(anyhow::Error::msg)?;
+    let proxy = PaymentProxy::start(&route, client_builder(args)).await?;
+    variables
+        .extend([(PROXY_URL_VAR, route.url()), ("PAYMENT_PROXY_CONTROL_URL", proxy.control.url.clone())]);
+    Ok(Some(proxy))
+}
+
+/// Prepares a client for the user's own servers.
+fn client_builder(args: &RaceArgs) -> reqwest::ClientBuilder {
+    let builder = if args.insecure {
+        reqwest::Client::builder().no_proxy().tls_danger_accept_invalid_certs(true)
     } else {
-        run_once(args, &mut command).await?
+        service_kit::http_client_builder()
     };
-    out!("{report}");
-    if verdict == Verdict::Pass {
-        print_repeat_advice(args);
-    }
-    Ok(verdict as u8)
+    // A redirect may lead to another host, or to a login page whose 200 would look like a success.
+    let builder = builder.redirect(reqwest::redirect::Policy::none());
+    // Disable connection reuse: the server may close an idle connection just as the next request uses it.
+    builder.pool_max_idle_per_host(0)
 }
 
 /// Reminds the user after a pass that finding a race can take several rounds.
@@ -116,16 +159,17 @@ fn has_rounds(args: &RaceArgs) -> bool {
 
 /// Runs the script in a child process, and reads its verdict. Fails if there is none.
 async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outcome> {
-    // Use a new file per round, so that a stale verdict is never read.
-    let verdict_file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
-    let mut child =
-        command.env(VERDICT_FILE_VAR, verdict_file.path()).spawn().context("cannot start `loadtest run`")?;
+    // Use new files per round, so that a stale verdict is never read.
+    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let (verdict_file, cases_file) = (folder.path().join("verdict"), folder.path().join("cases"));
+    command.env(VERDICT_FILE_VAR, &verdict_file).env(CASES_FILE_VAR, &cases_file);
+    let mut child = command.spawn().context("cannot start `loadtest run`")?;
     let stderr = child.stderr.take().context("`loadtest run` has no log")?;
     let (error_lines, output) = tokio::try_join!(forward_stderr(stderr), child.wait_with_output())?;
 
     // A script that only missed a threshold has still run to its end.
     let is_complete = output.status.success() || output.status.code() == Some(Exit::Thresholds as i32);
-    let findings = fs::read_to_string(verdict_file.path()).unwrap_or_default();
+    let findings = fs::read_to_string(verdict_file).unwrap_or_default();
     let words: Vec<_> = findings.split(' ').collect();
     let verdict = match words.first().copied() {
         Some("pass") if output.status.success() => Verdict::Pass,
@@ -141,6 +185,7 @@ async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outc
     Ok(Outcome {
         verdict,
         report,
+        cases: if args.report_file.is_empty() { Vec::new() } else { reports::read_cases(&cases_file)? },
         remembers_buyers: words.contains(&"remembers-buyers"),
         was_throttled: words.contains(&"throttled"),
         sold_out_too_early: words.contains(&"refused-too-early"),

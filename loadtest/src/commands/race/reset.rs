@@ -5,7 +5,7 @@
 use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
-use reqwest::{Client, redirect};
+use reqwest::Client;
 
 use super::count::{TIMEOUT, run_shell};
 use crate::cli::RaceArgs;
@@ -27,17 +27,8 @@ impl Reset {
         let url = super::variables::normalize_url(text).ok();
         let url = url.context("--reset needs a URL, such as http://127.0.0.1:3000/reset")?;
 
-        let builder = if args.insecure {
-            Client::builder().no_proxy().tls_danger_accept_invalid_certs(true)
-        } else {
-            service_kit::http_client_builder()
-        };
-        // A redirect may lead to a login page, whose 200 would look like a reset.
-        let builder = builder.redirect(redirect::Policy::none()).timeout(TIMEOUT);
-        // Disable connection reuse: the shop may close an idle connection just as the next reset uses it.
-        let builder = builder.pool_max_idle_per_host(0);
-        let client = builder.build().context("--reset: cannot create a client")?;
-        Ok(Some(Self::Url(client, url)))
+        let client = super::client_builder(args).timeout(TIMEOUT).build();
+        Ok(Some(Self::Url(client.context("--reset: cannot create a client")?, url)))
     }
 
     pub(super) async fn run(&self) -> anyhow::Result<()> {

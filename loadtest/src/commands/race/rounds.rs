@@ -9,7 +9,7 @@ use kit_output::outln;
 use tokio::process::Command;
 
 use super::reset::Reset;
-use super::{Outcome, ROUND_VAR, Verdict, run_once};
+use super::{Outcome, ROUND_VAR, Verdict, reports, run_once};
 use crate::cli::RaceArgs;
 
 /// The round number that tells the script to run the reset check.
@@ -107,7 +107,8 @@ pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Resul
 /// Reports the reset check in place of a round, with the verdict "unknown".
 fn failed_reset_check(reset_check: Outcome, reason: &str) -> Outcome {
     let report = format!("Reset check:\n\n{}\n{reason}\n", reset_check.report);
-    Outcome { verdict: Verdict::Unknown, report, ..reset_check }
+    let cases = reports::all_unknown(reset_check.cases, reason);
+    Outcome { verdict: Verdict::Unknown, report, cases, ..reset_check }
 }
 
 /// Appends a paragraph to a round's report.

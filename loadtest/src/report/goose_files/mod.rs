@@ -159,6 +159,7 @@ impl GooseReports {
             Format::Html => report.html(),
             Format::Markdown => report.markdown(),
             Format::Json => reserved_files::with_result(json.clone(), conclusion),
+            Format::Junit => conclusion.junit(),
         });
         contents.map(Some).collect()
     }

@@ -1,7 +1,6 @@
 //! Compares connection handling, compressed bodies and asynchronous requests with k6, using a raw TCP server.
 
 use std::path::Path;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
@@ -12,6 +11,7 @@ use tokio::sync::Notify;
 use super::differential::run_both;
 use super::parity::assert_same;
 use super::{echo_server, write_script};
+use crate::tls_server::TlsServer;
 use crate::{command, exit, for_each_concurrent, loadtest, run, spawn_server};
 
 /// What the connections of a server share.
@@ -219,29 +219,8 @@ async fn the_error_of_a_body_that_is_too_large_names_the_limit() {
 #[tokio::test]
 #[cfg_attr(target_os = "macos", ignore = "needs SSL_CERT_FILE, and macOS uses its keychain")]
 async fn a_certificate_needs_a_known_issuer_unless_the_option_accepts_any() {
-    let Some(program) = testkit::Tool::OPENSSL.find() else { return };
-    let openssl = |args: &str, folder: &Path| {
-        let mut command = testkit::command(&program);
-        command.args(args.split(' ')).current_dir(folder).kill_on_drop(true);
-        command
-    };
     let folder = write_script("export default () => console.log('status', http.get(__ENV.URL).status);");
-
-    // Start a TLS server with a self-signed certificate.
-    let certificate_args = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes \
-        -subj /CN=shop -keyout key -out cert -addext subjectAltName=IP:127.0.0.1 \
-        -addext basicConstraints=CA:FALSE";
-    let generated = openssl(certificate_args, folder.path()).output().await.unwrap();
-    assert!(generated.status.success(), "{generated:?}");
-
-    let mut server = openssl("s_server -www -accept 127.0.0.1:0 -key key -cert cert", folder.path());
-    let mut server = server.stdout(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(server.stdout.take().unwrap()).lines();
-    let url = loop {
-        if let Some(address) = lines.next_line().await.unwrap().unwrap().strip_prefix("ACCEPT ") {
-            break format!("https://{address}");
-        }
-    };
+    let Some(TlsServer { url, .. }) = &TlsServer::start(folder.path()).await else { return };
 
     // (file of trusted issuers, flag, HTTP status or 0 for an error). `s.js` contains no certificate.
     let cases = [("cert", "", 200), ("s.js", "", 0), ("s.js", " --insecure-skip-tls-verify", 200)];

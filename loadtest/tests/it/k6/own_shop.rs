@@ -21,6 +21,8 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
             exit::K6_THRESHOLDS,
             "Seat 1 was sold 6 times.",
         ),
+        (ShopSpec { keys: Keys::ChecksStockFirst, ..correct }, "", exit::K6_THRESHOLDS, "Ticket denied"),
+        (ShopSpec { trouble: Trouble::LimitsRate, ..correct }, "", exit::K6_THRESHOLDS, "burst got 429"),
         // The totals are right, but only one buyer of the final burst reaches the stock.
         (
             ShopSpec { trouble: Trouble::StopsBots(409), ..CORRECT },

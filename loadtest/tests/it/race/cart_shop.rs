@@ -34,6 +34,8 @@ pub(super) enum Stock {
     WrongRepairAfterCheck,
     /// Like `WrongRepair`, but it rejects the whole rush. Only a lone cart shows this.
     OptimisticWrongRepair,
+    /// Its stock is correct, but it ignores the idempotency key of a cart.
+    SellsRepeatedCarts,
 }
 
 /// When the shop takes money.
@@ -43,6 +45,7 @@ pub(super) enum Money {
     /// It charges each buyer first, and refunds the losers this long after `/charges` has shown them.
     RefundsAfter(Duration),
     ChargesRepeats,
+    ChargesRepeatedCarts,
     /// One buyer without a ticket stays charged.
     ChargesALoser,
     /// The first purchase is not charged.
@@ -168,7 +171,7 @@ impl Shop {
         let fits = match self.spec.stock {
             Stock::FillsInPart => return quantity.min(free),
             Stock::IgnoresQuantity => return free.min(1),
-            Stock::Correct => quantity <= free,
+            Stock::Correct | Stock::SellsRepeatedCarts => quantity <= free,
             Stock::OnePerOrder => quantity == 1 && free > 0,
             Stock::Optimistic => quantity <= free && !is_in_rush,
             Stock::StopsSellingCarts => free > 0 && !is_in_rush && (quantity == 1 || !records.has_cart()),
@@ -220,7 +223,11 @@ async fn handle_purchase(
     headers: HeaderMap,
     _body: String,
 ) -> Response {
-    let key = headers["idempotency-key"].to_str().unwrap().to_owned();
+    let mut key = headers["idempotency-key"].to_str().unwrap().to_owned();
+    let is_repeat = shop.records.lock().unwrap().orders.contains_key(&key);
+    if is_repeat && quantity > 1 && shop.spec.stock == Stock::SellsRepeatedCarts {
+        key += " again";
+    }
     let free_before = shop.free(&shop.records.lock().unwrap());
     let rush = shop.rush_of(buyer);
     if let Some(barrier) = &rush {
@@ -231,7 +238,11 @@ async fn handle_purchase(
     let free = shop.free(&records);
     records.rounds.last_mut().unwrap().push((quantity, free));
     if let Some(&order) = records.orders.get(&key) {
-        records.charges += usize::from(shop.spec.money == Money::ChargesRepeats);
+        let charges_again = match shop.spec.money {
+            Money::ChargesRepeatedCarts => quantity > 1,
+            money => money == Money::ChargesRepeats,
+        };
+        records.charges += usize::from(charges_again);
         return shop.sale(order, shop.spec.seats.saturating_sub(order.first_seat + order.seats - 1));
     }
 

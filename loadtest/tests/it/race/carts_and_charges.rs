@@ -26,6 +26,9 @@ async fn race(spec: Spec, quantity: &str, flags: &str) -> (i32, String) {
     let is_oversold = records.sold() > spec.seats || spec.style == Style::SharedSeat;
     let (charges, orders) = (records.charges, records.orders.len());
     let counts_charges = flags.contains("--charges");
+    let charges_repeats = spec.money != Money::ChargesALoser && charges > orders;
+    let has_second_ticket = records.orders.keys().any(|key| key.ends_with(" again"));
+    let has_fault = is_oversold || has_second_ticket;
     let context =
         format!("{spec:?}{flags}: {} seats, {charges} charges, {orders} orders\n{output}", records.sold());
     for (claim, is_true) in [
@@ -33,15 +36,16 @@ async fn race(spec: Spec, quantity: &str, flags: &str) -> (i32, String) {
         ("No oversell:", !is_oversold),
         ("Overcharged:", charges > orders),
         ("No extra charge:", charges == orders),
-        ("counts once", !counts_charges || spec.money != Money::ChargesRepeats),
-        ("gets a second ticket", false),
+        ("counts once", !counts_charges || !charges_repeats),
+        ("gets a second ticket", has_second_ticket),
+        ("Ticket denied", false),
         ("although a later purchase", quantity != CARTS && spec.stock != Stock::Correct),
     ] {
         assert!(is_true || !has_phrase(&output, claim), "false claim {claim:?}: {context}");
     }
     match status {
-        Some(exit::OK) => assert!(!is_oversold && (!counts_charges || charges == orders), "{context}"),
-        Some(exit::VIOLATION) => assert!(is_oversold || (counts_charges && charges > orders), "{context}"),
+        Some(exit::OK) => assert!(!has_fault && (!counts_charges || charges == orders), "{context}"),
+        Some(exit::VIOLATION) => assert!(has_fault || (counts_charges && charges > orders), "{context}"),
         _ => assert_eq!(status, Some(exit::UNKNOWN), "{context}"),
     }
     assert!(output.lines().count() < 24 && output.lines().all(|line| line.len() <= 84), "{context}");
@@ -72,19 +76,14 @@ async fn a_generated_shop_with_carts_and_charges_gets_a_true_verdict() {
     for_each_concurrent(seeds_or(if thorough::enabled!() { "0..90" } else { "0..4" }), async |seed| {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let right = [Correct, Correct, FillsInPart, OnePerOrder, Optimistic];
-        let wrong = [Race, WrongRepair, WrongRepairAfterCheck, OptimisticWrongRepair];
-        let wrong_money = [Money::ChargesRepeats, Money::ChargesALoser];
+        let wrong = [Race, WrongRepair, WrongRepairAfterCheck, OptimisticWrongRepair, SellsRepeatedCarts];
+        let right_money = [Money::Once, Money::RefundsAfter(Duration::ZERO)];
+        let wrong_money = [Money::ChargesRepeats, Money::ChargesRepeatedCarts, Money::ChargesALoser];
         let (has_right_stock, has_right_money) = (rng.random_bool(0.6), rng.random_bool(0.6));
         let spec = Spec {
             seats: rng.random_range(10..=14),
             stock: *if has_right_stock { &right[..] } else { &wrong }.choose(rng).unwrap(),
-            money: *if has_right_money {
-                [Money::Once, Money::RefundsAfter(Duration::ZERO)]
-            } else {
-                wrong_money
-            }
-            .choose(rng)
-            .unwrap(),
+            money: *if has_right_money { &right_money[..] } else { &wrong_money }.choose(rng).unwrap(),
             style: *[Style::Order, Style::Seats, Style::Sentence].choose(rng).unwrap(),
         };
         let has_count = rng.random_bool(0.5);
@@ -94,7 +93,9 @@ async fn a_generated_shop_with_carts_and_charges_gets_a_true_verdict() {
 
         // Without a count, a cart that was filled in part looks like an oversell.
         let is_undecidable = !has_count && (spec.stock == FillsInPart || !has_right_stock);
-        let allowed: &[_] = match (has_right_stock, has_right_money) {
+        let sells_no_cart = spec.stock == OnePerOrder && spec.money == Money::ChargesRepeatedCarts;
+        let allowed: &[_] = match (has_right_stock, has_right_money || sells_no_cart) {
+            _ if spec.stock == SellsRepeatedCarts => &[exit::VIOLATION],
             (_, true) if is_undecidable => &[exit::UNKNOWN, exit::VIOLATION],
             (true, true) => &[exit::OK],
             _ => &[exit::VIOLATION],
@@ -106,12 +107,32 @@ async fn a_generated_shop_with_carts_and_charges_gets_a_true_verdict() {
 
 #[tokio::test]
 async fn the_wrong_repair_and_a_second_charge_each_fail_a_shop_that_would_pass() {
-    let untested = "Not tested: charges (--charges); carts ({quantity}).";
+    let untested =
+        "Not tested: lost payment replies (--payment-proxy); charges (--charges); carts ({quantity}).";
+    let cart_fix = "Oversold: your shop sold 11 tickets for 10 seats. \
+                    How to fix it: docs/sql-shop.md#2-reserve-the-seats";
     let faulty = Spec { stock: Stock::WrongRepair, money: Money::ChargesRepeats, ..RIGHT };
     assert_cases(&[
         (faulty, "1", COUNT, exit::OK, untested),
-        (faulty, CARTS, COUNT, exit::VIOLATION, "Oversold: your shop sold 11 tickets for 10 seats"),
-        (faulty, "1", CHARGES, exit::VIOLATION, "How to charge once: docs/sql-shop.md"),
+        (faulty, CARTS, COUNT, exit::VIOLATION, cart_fix),
+        (faulty, "1", CHARGES, exit::VIOLATION, "How to fix it: docs/sql-shop.md#buy-and-retry"),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn a_shop_that_remembers_keys_only_for_single_seats_fails() {
+    let second_ticket = "Not idempotent: a repeated purchase gets a second ticket.";
+    assert_cases(&[
+        (with_stock(Stock::SellsRepeatedCarts), CARTS, "", exit::VIOLATION, second_ticket),
+        (with_stock(Stock::SellsRepeatedCarts), CARTS, COUNT, exit::VIOLATION, second_ticket),
+        (
+            with_money(Money::ChargesRepeatedCarts),
+            CARTS,
+            CHARGES,
+            exit::VIOLATION,
+            "9 charges for 8 purchases",
+        ),
     ])
     .await;
 }
@@ -123,7 +144,13 @@ async fn a_cart_is_evidence_only_as_far_as_the_responses_and_the_count_show_its_
     let misleading = Spec { style: Style::MisleadingSentence, ..RIGHT };
     let shared_seat = Spec { style: Style::SharedSeat, ..RIGHT };
     assert_cases(&[
-        (RIGHT, CARTS, "", exit::OK, "of one seat counts once. Not tested: charges (--charges)."),
+        (
+            RIGHT,
+            CARTS,
+            "",
+            exit::OK,
+            "purchase counts once. Not tested: lost payment replies (--payment-proxy); charges (--charges).",
+        ),
         (with_stock(Stock::WrongRepairAfterCheck), CARTS, COUNT, exit::VIOLATION, "11 tickets for 10 seats"),
         (with_stock(Stock::OptimisticWrongRepair), CARTS, COUNT, exit::VIOLATION, "11 tickets for 10 seats"),
         (with_stock(Stock::WrongRepair), CARTS, "", exit::UNKNOWN, too_large),
@@ -150,9 +177,9 @@ async fn charges_must_equal_the_purchases_with_tickets() {
     let both = [COUNT, CHARGES].concat();
     assert_cases(&[
         (RIGHT, CARTS, &both, exit::OK, "No extra charge: your shop kept 8 charges for 8 purchases."),
-        (with_money(Money::ChargesRepeats), "1", &both, exit::VIOLATION, "12 charges for 10 purchases"),
-        // The two extra charges equal the carts' second seats.
-        (with_money(Money::ChargesRepeats), CARTS, &both, exit::VIOLATION, "10 charges for 8 purchases"),
+        (with_money(Money::ChargesRepeats), "1", &both, exit::VIOLATION, "14 charges for 10 purchases"),
+        // The count has 10 tickets, but carts have one charge each.
+        (with_money(Money::ChargesRepeatedCarts), CARTS, &both, exit::VIOLATION, "9 charges for 8 purchases"),
         (with_money(Money::ChargesALoser), "1", CHARGES, exit::VIOLATION, "charged without a ticket"),
         (with_money(Money::MissesOne), "1", CHARGES, exit::UNKNOWN, "rose by 9, for 10 purchases"),
         // The refunds come after the wait for a correct count, but within that for an excess.
@@ -213,7 +240,7 @@ async fn each_round_of_a_script_with_carts_has_one_that_is_too_large_but_the_res
             loadtest(&format!("race {origin} --seats {seats} {flags}"), folder.path()).await;
 
         assert_eq!(status, Some(exit::OK), "{output}");
-        assert!(output.contains("No extra charge") && !output.contains("Not tested"), "{output}");
+        assert!(output.contains("No extra charge") && !has_phrase(&output, "carts ("), "{output}");
         let records = shop.records.lock().unwrap();
         let [_, reset_check, rounds @ ..] = &records.rounds[..] else { panic!("{output}") };
         assert!(reset_check.iter().all(|&(quantity, _)| quantity == 1));

@@ -1,5 +1,6 @@
 //! `loadtest race` tests a user's own shop for overselling and duplicate tickets. These tests check its
-//! verdicts and flags against mock shops, mostly those in [`shop`], [`cart_shop`] and [`worker_shop`].
+//! verdicts and flags against mock shops, mostly those in [`shop`], [`cart_shop`], [`payment_shop`] and
+//! [`worker_shop`].
 
 mod advice;
 mod cart_shop;
@@ -9,13 +10,20 @@ mod count;
 mod decoding;
 mod flags;
 mod last_seat;
+mod late_retry;
+mod lost_replies;
 mod manual;
 mod memory;
 mod named_seats;
 mod observations;
+mod old_script;
+mod our_shop;
 mod pass_criteria;
+mod payment_proxy;
+mod payment_shop;
 mod problem_types;
 mod redirects;
+mod report_files;
 mod round_verdicts;
 mod rounds;
 mod seats;

@@ -1,5 +1,5 @@
-//! The warnings that `loadtest race` prints beside its verdict: for a rate limit, a per-user limit, an
-//! early "sold out", and an ambiguous `--sold-text`.
+//! A rate limit and a per-user limit prevent a pass of `loadtest race`. A 503, an early "sold out" and an
+//! ambiguous `--sold-text` only get a warning.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -15,12 +15,11 @@ pub(super) const RATE_LIMIT: &str = "A rate limit can hide the race";
 pub(super) const REFUSED_TOO_EARLY: &str = "got \"sold out\" although a later purchase got a seat";
 
 #[tokio::test]
-async fn a_pass_behind_a_rate_limit_has_a_warning_beside_its_verdict() {
+async fn a_rate_limit_in_the_final_burst_prevents_a_pass() {
     let (status, output) =
         race(ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, Evidence::Responses).await;
-    assert_eq!(status, exit::OK);
-    assert!(output.contains("\nNo oversell: your shop sold 5 tickets for 5 seats.\nWarning: "), "{output}");
-    assert!(has_phrase(&output, &format!("requests got 429. {RATE_LIMIT}")), "{output}");
+    assert_eq!(status, exit::UNKNOWN);
+    assert!(has_phrase(&output, &format!("6 buyers in the final burst got 429. {RATE_LIMIT}")), "{output}");
     assert!(!has_phrase(&output, REFUSED_TOO_EARLY), "429 is not \"sold out\": {output}");
 }
 
@@ -37,7 +36,7 @@ async fn a_shop_that_says_sold_out_while_seats_are_free_passes_with_that_observa
 
 #[thorough::only]
 #[tokio::test]
-async fn a_503_also_gets_the_warning_but_an_oversell_needs_none() {
+async fn a_503_gets_a_warning_but_an_oversell_needs_none() {
     // (shop, exit status, whether the warning appears)
     let cases = [
         (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, exit::OK, true),
@@ -59,7 +58,7 @@ async fn a_503_also_gets_the_warning_but_an_oversell_needs_none() {
 #[thorough::only]
 #[tokio::test]
 async fn an_observation_of_an_earlier_round_appears_once_in_the_last_report() {
-    let cases = [(Trouble::LimitsRate, RATE_LIMIT), (Trouble::Optimistic, REFUSED_TOO_EARLY)];
+    let cases = [(Trouble::LosesAnswers, RATE_LIMIT), (Trouble::Optimistic, REFUSED_TOO_EARLY)];
     let cases = cases.into_iter().flat_map(|case| [(case, 1), (case, 2)]);
     for_each_concurrent(cases, async |((trouble, message), last_troubled_round)| {
         let shop = Shop::start(ShopSpec { trouble, ..CORRECT }).await;
@@ -75,8 +74,8 @@ async fn an_observation_of_an_earlier_round_appears_once_in_the_last_report() {
 }
 
 #[tokio::test]
-async fn a_pass_with_one_seat_and_identical_requests_warns_of_a_per_user_limit() {
-    // (seats, flags, whether the warning appears)
+async fn one_seat_and_identical_requests_prevent_a_pass() {
+    // (seats, flags, whether a per-user limit could hide the race)
     let cases = [
         (1, "-d user=7", true),
         (1, "-d user=7 -H Idempotency-Key:pasted", true),
@@ -85,14 +84,14 @@ async fn a_pass_with_one_seat_and_identical_requests_warns_of_a_per_user_limit()
         (2, "-d user=7", false),
     ];
 
-    for_each_concurrent(cases, async |(seats, flags, has_warning)| {
+    for_each_concurrent(cases, async |(seats, flags, may_be_limited)| {
         let shop = worker_shop::Shop::start(Plan { seats, write: Write::Atomic, ..RACY }).await;
         let args = format!("race {}/buy/7/0 --seats {seats} --buyers 4 {flags}", shop.origin);
         let (status, output) = loadtest(&args, "/".as_ref()).await;
-        assert_eq!(status, Some(exit::OK), "{output}");
+        assert_eq!(status, Some(if may_be_limited { exit::UNKNOWN } else { exit::OK }), "{output}");
         assert_eq!(
             has_phrase(&output, "a per-user limit can hide the race"),
-            has_warning,
+            may_be_limited,
             "{flags}\n{output}"
         );
     })

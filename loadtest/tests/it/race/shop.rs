@@ -232,6 +232,7 @@ pub(crate) struct Shop {
     /// The requests that got a ticket. A ticket's id is its position, from 1.
     tickets: Mutex<Vec<Request>>,
     has_confirmed: AtomicBool,
+    has_denied_ticket: AtomicBool,
     /// The ticket count at the previous read, for [`Trouble::Queues`].
     previous_rows: AtomicUsize,
     /// Makes the two copies of a double click overlap.
@@ -270,6 +271,7 @@ impl Shop {
             spec,
             tickets: Mutex::default(),
             has_confirmed: AtomicBool::new(false),
+            has_denied_ticket: AtomicBool::new(false),
             previous_rows: AtomicUsize::new(0),
             double_click_barrier: Barrier::new(2),
             groups: Mutex::default(),
@@ -303,6 +305,11 @@ impl Shop {
     /// Whether any buyer has received a sale confirmation.
     pub(crate) fn has_confirmed(&self) -> bool {
         self.has_confirmed.load(Ordering::Relaxed)
+    }
+
+    /// Whether a buyer who has a ticket got "sold out".
+    pub(crate) fn has_denied_ticket(&self) -> bool {
+        self.has_denied_ticket.load(Ordering::Relaxed)
     }
 
     pub(crate) fn end_trouble_after(&self, round: usize) {
@@ -459,7 +466,10 @@ impl Shop {
                 self.tickets.lock().unwrap().push(request.clone());
                 Outcome::Sold(self.sold())
             }
-            None => Outcome::Refused,
+            None => {
+                self.has_denied_ticket.fetch_or(find_ticket().is_some(), Ordering::Relaxed);
+                Outcome::Refused
+            }
         }
     }
 

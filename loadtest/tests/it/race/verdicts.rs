@@ -118,8 +118,13 @@ fn assert_advice_and_layout(spec: ShopSpec, evidence: Evidence, output: &str) {
     let needs_count = evidence == Evidence::Responses && !output.contains("No purchase succeeded");
     assert_eq!(suggests_count, needs_count, "{spec:?}\n{output}");
 
-    let links_to_fixes = output.ends_with("docs/strategies.md#you-may-need-no-lock\n");
-    assert_eq!(output.contains("\nOversold: "), links_to_fixes, "{output}");
+    // The verdict's paragraph begins with the worst finding, and each failure links to its fix.
+    let worst =
+        ["Oversold: ", "Not idempotent: ", "Ticket denied: "].into_iter().find(|it| output.contains(it));
+    assert!(worst.is_none_or(|finding| output.contains(&format!("\n\n{finding}"))), "{output}");
+    let links_to_fix = output.contains("\nHow to fix it: docs/strategies.md#you-may-need-no-lock\n");
+    assert_eq!(worst.is_some(), links_to_fix, "{output}");
+    assert!(!output.contains("To skip") || output.ends_with("add --twice 0.\n"), "{output}");
     assert!(output.lines().count() < 24, "{output}");
     assert!(output.lines().all(|line| line.chars().count() <= 80), "{output}");
 }
@@ -137,6 +142,7 @@ fn assert_claims_are_true(shop: &Shop, spec: ShopSpec, status: Option<i32>, outp
     assert_says_only_if("\nNo oversell: ", !is_oversold);
     assert_says_only_if("purchase gets a second ticket", has_second_ticket);
     assert_says_only_if("purchase counts once", !has_second_ticket);
+    assert_says_only_if("Ticket denied: ", shop.has_denied_ticket());
     assert_says_only_if("No purchase succeeded", !shop.has_confirmed());
 
     if output.contains("shop sold") && !has_inexact_count(output) {
@@ -155,9 +161,14 @@ fn assert_claims_are_true(shop: &Shop, spec: ShopSpec, status: Option<i32>, outp
     match status {
         Some(exit::OK) => {
             assert!(!has_violation, "false pass: {context}");
+            assert_ne!(spec.trouble, Trouble::LimitsRate, "pass behind a rate limit: {context}");
+            // A shop that checks a named seat first rejects every repeat, which is allowed.
+            assert!(!shop.has_denied_ticket() || spec.has_named_seats, "denied ticket: {context}");
             assert!(shop.has_confirmed(), "pass without a sale: {context}");
         }
-        Some(exit::VIOLATION) => assert!(has_violation, "false violation: {context}"),
+        Some(exit::VIOLATION) => {
+            assert!(has_violation || shop.has_denied_ticket(), "false violation: {context}")
+        }
         _ => assert_eq!(status, Some(exit::UNKNOWN), "no verdict: {context}"),
     }
 }
@@ -190,7 +201,10 @@ async fn a_generated_shop_gets_a_true_verdict() {
             || (matches!(spec.trouble, Trouble::Crashes | Trouble::LosesAnswers)
                 && has_phrase(&output, "but 0 sales"));
 
-        assert!(is_clear || lacks_a_sale, "seed {seed}: {spec:?}\n{output}");
+        assert!(
+            is_clear || lacks_a_sale || spec.trouble == Trouble::LimitsRate,
+            "seed {seed}: {spec:?}\n{output}"
+        );
 
         // Avoid an undetectable oversell, where the extra ticket belongs to a duplicate whose response was
         // lost.
@@ -207,7 +221,7 @@ async fn a_generated_shop_gets_a_true_verdict() {
         }
 
         let (status, output) = race(spec, Evidence::Responses).await;
-        let answers_all = matches!(spec.trouble, Trouble::None | Trouble::Optimistic | Trouble::LimitsRate);
+        let answers_all = matches!(spec.trouble, Trouble::None | Trouble::Optimistic);
         let has_ids = !matches!(spec.ids, Ids::OnlyTheBuyer | Ids::Nothing | Ids::SeatsLeft);
         let may_be_unknown = !answers_all || (!has_ids && spec.seats > 1);
 
@@ -236,7 +250,8 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
         }
         // `race` checks the verdict against the shop's records, so a faulty shop cannot pass.
         let (status, output) = race(spec, Evidence::Count).await;
-        let is_correct = spec.stock == Stock::Correct && !matches!(spec.keys, Keys::Race | Keys::Ignores);
+        let has_right_keys = !matches!(spec.keys, Keys::Race | Keys::Ignores | Keys::ChecksStockFirst);
+        let is_correct = spec.stock == Stock::Correct && has_right_keys;
         let is_expected = match (rows, trouble) {
             (Rows::WithWaitingList, _) => status != exit::OK && output.contains("disagree"),
             (_, Trouble::FailsAfterSale | Trouble::StopsBots(_)) => status != exit::OK,
@@ -309,8 +324,8 @@ async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_
 async fn typical_shops_get_the_expected_status_and_message() {
     let without_keys = ShopSpec { keys: Keys::Ignores, ..CORRECT };
     let racy = ShopSpec { stock: Stock::Race, seats: 1, ..without_keys };
-    let second_ticket =
-        "No oversell: your shop sold 5 tickets for 5 seats.\nA repeated purchase gets a second ticket";
+    let second_ticket = "gets a second ticket.\nHow to fix it: docs/strategies.md#you-may-need-no-lock\n\
+                         No oversell: your shop sold 5";
     // (shop, exit status, message)
     let cases = [
         (racy, exit::VIOLATION, "Oversold: your shop sold 4 tickets for 1 seat.\n"),
@@ -330,7 +345,7 @@ async fn typical_shops_get_the_expected_status_and_message() {
         (ShopSpec { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, exit::UNKNOWN, "No id shows"),
         (ShopSpec { refusal: Refusal::OkInOtherWords, ..CORRECT }, exit::OK, "counts once"),
         (ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, exit::OK, "counts once"),
-        (ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, exit::OK, "counts once"),
+        (ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, exit::UNKNOWN, "final burst got 429"),
         (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, exit::OK, "counts once"),
         (
             ShopSpec { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT },

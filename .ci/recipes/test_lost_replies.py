@@ -1,0 +1,114 @@
+"""Tests the manual's shop with `loadtest race --payment-proxy`. It pays through Stripe's library, at a stub."""
+
+import contextlib
+import json
+import os
+import re
+import socket
+import subprocess
+import threading
+import uuid
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import manual
+import pytest
+import stripe
+from shop import Shop, stock
+
+STATUSES = {"paid": 201, "refused": 409, "declined": 402, "reserved": 503}
+
+
+class StripeShop(Shop):
+    """Follows the manual's table of Stripe's responses, as far as the stub gives them."""
+
+    def __init__(self, db, client, key_of):
+        super().__init__(db)
+        self.client = client
+        self.key_of = key_of
+
+    def pay(self, id, cart):
+        count_try, select, update = self.recipe("pay")
+        if self.run(count_try, id=id).changed:
+            [(card, amount)] = self.run(select, id=id).rows
+            parameters = {"payment_method": card, "amount": amount, "currency": "eur", "confirm": True}
+            # "anything else, or a timeout: change nothing"
+            with contextlib.suppress(stripe.APIConnectionError):
+                intent = self.client.v1.payment_intents.create(
+                    parameters, {"idempotency_key": self.key_of(id)}
+                )
+                assert intent.status == "succeeded"
+                self.run(update, id=id, charge_id=intent.id)
+        return self.status(id)
+
+
+@contextlib.contextmanager
+def serve(respond):
+    """`respond` gets a request and its body, and returns a status and a JSON value."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            status, value = respond(self, self.rfile.read(int(self.headers.get("Content-Length", 0))))
+            self.send_response_only(status)
+            self.end_headers()
+            self.wfile.write(json.dumps(value).encode())
+
+        do_GET = do_POST
+
+    class Server(ThreadingHTTPServer):
+        request_queue_size = 128
+
+    with Server(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
+
+
+@pytest.mark.parametrize("db", ["PostgreSQL"], indirect=True)
+@pytest.mark.parametrize(
+    ("key_of", "status", "verdict", "charges"),
+    [
+        (str, 0, "A lost payment reply causes no extra charge", 20),
+        (lambda id: str(uuid.uuid4()), 1, "retried with another Idempotency-Key", 21),
+    ],
+    ids=["as in the manual", "with a fresh key"],
+)
+def test_the_shop_passes_only_with_the_key_of_the_manual(db, key_of, status, verdict, charges):
+    Shop(db).create({1: 20})
+    port = free_port()
+    assert manual.mentions(
+        f"| Python ({re.match(r'[0-9]+.[0-9]+', stripe.VERSION)[0]}) | `max_network_retries=0`"
+    )
+    client = stripe.StripeClient(
+        "sk_test", base_addresses={"api": f"http://127.0.0.1:{port}"}, max_network_retries=0
+    )
+    intents = {}
+
+    def stub(request, body):
+        if request.command == "GET":
+            return 200, len(intents)
+        intent = {"id": f"pi_{uuid.uuid4().hex}", "object": "payment_intent", "status": "succeeded"}
+        return 200, intents.setdefault(request.headers["Idempotency-Key"], intent)
+
+    def buy(request, body):
+        shop = StripeShop(db, client, key_of)
+        with shop.connection:
+            buyer, key = json.loads(body)["buyer"], request.headers["Idempotency-Key"]
+            result = shop.buy(buyer, key, {1: 1})
+            ticket = {"id": str(shop.save(buyer, key, {1: 1}))} if result == "paid" else {}
+        return STATUSES[result], {"status": result, **ticket}
+
+    with serve(stub) as stub_url, serve(buy) as shop_url:
+        flags = f"--seats 20 --charges {stub_url} --payment-proxy {port}={stub_url}".split()
+        ran = subprocess.run(
+            [os.environ["LOADTEST"], "race", shop_url, *flags], capture_output=True, text=True, timeout=600
+        )
+
+    assert (ran.returncode, len(intents), stock(db)) == (status, charges, [(0, 20)]), ran.stdout + ran.stderr
+    assert verdict in " ".join(ran.stdout.split())

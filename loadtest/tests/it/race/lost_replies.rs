@@ -1,0 +1,232 @@
+//! With `--payment-proxy`, `loadtest race` loses payment replies, and the charge count decides the verdict.
+
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use super::observations::RATE_LIMIT;
+use super::payment_shop::{API_KEY, Flow, Handling, RIGHT, Shop, Spec, Stub};
+use super::verdicts::seeds_or;
+use crate::{exit, for_each_concurrent, has_phrase, loadtest};
+
+const COUNT: &str = " --count SHOP/tickets";
+const PASSED: &str = "A lost payment reply causes no extra charge";
+const ANOTHER_KEY: &str = "retried with another Idempotency-Key header";
+const NO_KEY: &str = "retried without an Idempotency-Key header";
+const GAVE_UP: &str = "it took a lost reply for a failed payment";
+const STUB_IGNORES_KEYS: &str = "The stub ignores idempotency keys";
+
+/// Runs `loadtest race` with the proxy, and checks its claims against the records. In `flags`, `SHOP` stands
+/// for the origin.
+async fn race(spec: Spec, flags: &str) -> (i32, String) {
+    let shop = Shop::start(spec).await;
+    // Only a shop that works after its response needs the default wait.
+    let is_late = matches!(spec.flow, Flow::CaptureAfterResponse | Flow::ChargeAfterResponse);
+    let wait = if is_late { "" } else { " --count-wait 0" };
+    let flags = flags.replace("SHOP", &shop.origin);
+    let args = format!("race {} {}{wait}{flags}", shop.flags(), shop.proxy_flag());
+    let (status, output) = loadtest(&args, "/".as_ref()).await;
+
+    let records = shop.records.lock().unwrap();
+    let is_overcharged = records.is_overcharged(spec);
+    let context = format!("{spec:?}{flags}: charges {:?}\n{output}", records.charges);
+    for (claim, is_true) in [
+        ("Overcharged:", is_overcharged),
+        (PASSED, !is_overcharged && is_right(spec)),
+        (ANOTHER_KEY, matches!(spec.handling, Handling::FreshKey | Handling::LeaksSeat)),
+        (NO_KEY, spec.handling == Handling::NoKey),
+        (GAVE_UP, matches!(spec.handling, Handling::GivesUp(_))),
+        (STUB_IGNORES_KEYS, matches!(spec.stub, Stub::IgnoresKeys | Stub::Constant)),
+        (RATE_LIMIT, false),
+        ("Oversold:", false),
+        ("Not idempotent:", false),
+        ("Ticket denied:", false),
+        (API_KEY, false),
+    ] {
+        assert!(is_true || !has_phrase(&output, claim), "false claim {claim:?}: {context}");
+    }
+    match status {
+        Some(exit::OK) => assert!(is_right(spec), "false pass: {context}"),
+        Some(exit::VIOLATION) => {
+            assert!(!is_right(spec), "false failure: {context}");
+            assert!(output.contains("\n\nOvercharged: "), "the worst finding comes first: {context}");
+            assert!(output.contains("\nHow to fix it: docs/sql-shop.md#3-pay\n"), "{context}");
+        }
+        _ => assert_eq!(status, Some(exit::UNKNOWN), "{context}"),
+    }
+    // The help promises at most --twice + --buyers + --seats + 1.
+    let twice = ((spec.seats - 1) / 2).min(5);
+    assert!(records.highest_buyer <= twice + (spec.seats + 20) + spec.seats + 1, "{context}");
+    assert!(output.lines().all(|line| line.chars().count() <= 80), "{context}");
+    (status.unwrap(), output)
+}
+
+fn is_right(spec: Spec) -> bool {
+    matches!(spec.handling, Handling::Resumes | Handling::Voids | Handling::ReconcilesLater)
+}
+
+/// Each case has a shop, more flags, an exit status and a message.
+async fn assert_cases(cases: &[(Spec, &str, i32, &str)]) {
+    for_each_concurrent(cases, async |&(spec, flags, expected_status, message)| {
+        let (status, output) = race(spec, flags).await;
+        assert_eq!(status, expected_status, "{spec:?}{flags}\n{output}");
+        assert!(has_phrase(&output, message), "{spec:?}{flags}: no {message:?} in\n{output}");
+    })
+    .await;
+}
+
+fn with(handling: Handling) -> Spec {
+    Spec { handling, ..RIGHT }
+}
+
+#[tokio::test]
+async fn each_way_to_handle_a_lost_reply_gets_its_verdict() {
+    let captures = Spec { flow: Flow::AuthorizeAndCapture, ..with(Handling::FreshKey) };
+    assert_cases(&[
+        (RIGHT, "", exit::OK, PASSED),
+        (
+            with(Handling::FreshKey),
+            "",
+            exit::VIOLATION,
+            &format!("/v1/charges was lost, and the shop {ANOTHER_KEY}"),
+        ),
+        (captures, "", exit::VIOLATION, "/capture was lost"),
+        (with(Handling::NoKey), "", exit::VIOLATION, NO_KEY),
+        (with(Handling::GivesUp(402)), "", exit::VIOLATION, GAVE_UP),
+        (Spec { stub: Stub::IgnoresKeys, ..RIGHT }, "", exit::UNKNOWN, STUB_IGNORES_KEYS),
+        (with(Handling::ReconcilesLater), "", exit::UNKNOWN, "nobody else got the seat"),
+        (Spec { flow: Flow::Direct, ..RIGHT }, "", exit::UNKNOWN, "payment URL to http://127.0.0.1:"),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn without_the_proxy_a_fresh_key_passes_and_the_output_names_that_gap() {
+    let shop = Shop::start(Spec { flow: Flow::Direct, ..with(Handling::FreshKey) }).await;
+    let (status, output) = loadtest(&format!("race {} --count-wait 0", shop.flags()), "/".as_ref()).await;
+    assert_eq!(status, Some(exit::OK), "{output}");
+    assert!(output.contains("\nNot tested: lost payment replies (--payment-proxy)"), "{output}");
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_generated_shop_that_loses_replies_gets_a_true_verdict() {
+    use {Flow::*, Handling::*};
+    for_each_concurrent(seeds_or(if thorough::enabled!() { "0..64" } else { "0..4" }), async |seed| {
+        let rng = &mut SmallRng::seed_from_u64(seed);
+        let flows = [Charge, CustomerAndCharge, TokenAndCharge, AuthorizeAndCapture];
+        let handlings = [
+            Resumes,
+            Resumes,
+            Voids,
+            ReconcilesLater,
+            FreshKey,
+            NoKey,
+            LeaksSeat,
+            GivesUp(402),
+            GivesUp(500),
+        ];
+        let stubs = [Stub::HonoursKeys, Stub::Declines(rng.random_range(1..=5)), Stub::IgnoresKeys];
+        let spec = Spec {
+            seats: rng.random_range(9..=20),
+            flow: *flows.choose(rng).unwrap(),
+            handling: *handlings.choose(rng).unwrap(),
+            library_retries: *[0, 1, 2].choose(rng).unwrap(),
+            stub: *stubs.choose_weighted(rng, |&stub| if stub == Stub::IgnoresKeys { 1 } else { 3 }).unwrap(),
+        };
+
+        let (status, output) = race(spec, if rng.random_bool(0.5) { COUNT } else { "" }).await;
+
+        // `race` has ruled out a wrong verdict. Only these shops may get none.
+        let may_be_unknown = spec.handling == ReconcilesLater || spec.stub == Stub::IgnoresKeys;
+        assert!(status != exit::UNKNOWN || may_be_unknown, "seed {seed}: {spec:?}\n{output}");
+    })
+    .await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn calls_after_the_response_lose_their_replies_too() {
+    let queue = |handling| Spec { flow: Flow::ChargeAfterResponse, ..with(handling) };
+    let captures = |handling| Spec { flow: Flow::CaptureAfterResponse, ..with(handling) };
+    assert_cases(&[
+        (captures(Handling::Resumes), "", exit::OK, "/capture)"),
+        (captures(Handling::FreshKey), "", exit::VIOLATION, "/capture was lost"),
+        (queue(Handling::Resumes), COUNT, exit::OK, PASSED),
+        (queue(Handling::FreshKey), COUNT, exit::VIOLATION, ANOTHER_KEY),
+        (queue(Handling::GivesUp(402)), COUNT, exit::VIOLATION, GAVE_UP),
+    ])
+    .await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_pass_needs_a_lost_reply_to_each_call_that_can_charge() {
+    let fresh = with(Handling::FreshKey);
+    let rounds = " --rounds 2 --reset SHOP/reset";
+    assert_cases(&[
+        // The stub declines the first buyer after the lone one and the two who repeat.
+        (Spec { stub: Stub::Declines(4), ..RIGHT }, "", exit::OK, PASSED),
+        (Spec { stub: Stub::Declines(4), ..with(Handling::GivesUp(402)) }, "", exit::VIOLATION, GAVE_UP),
+        (Spec { flow: Flow::TokenAndCharge, ..RIGHT }, "", exit::OK, "no extra charge (POST /v1/charges)"),
+        (Spec { flow: Flow::CustomerAndCharge, ..fresh }, "", exit::VIOLATION, "/v1/charges was lost"),
+        (Spec { flow: Flow::FiveCalls, ..fresh }, "", exit::UNKNOWN, "5 payment calls, but only 4"),
+        (
+            Spec { flow: Flow::CustomerAndCharge, stub: Stub::Constant, ..RIGHT },
+            "",
+            exit::UNKNOWN,
+            STUB_IGNORES_KEYS,
+        ),
+        (with(Handling::LeaksSeat), "", exit::VIOLATION, "10 charges for 9 purchases"),
+        (with(Handling::GivesUp(500)), "", exit::VIOLATION, GAVE_UP),
+        (with(Handling::Voids), "", exit::OK, PASSED),
+        (RIGHT, rounds, exit::OK, "no extra charge in round 1"),
+        (fresh, rounds, exit::VIOLATION, "Round 1 of 2"),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn a_declined_first_card_does_not_end_a_round() {
+    // With 3 seats, the first buyer clicks twice. With 1, the first card is that of the final burst's winner.
+    for_each_concurrent([10, 3, 1], async |seats| {
+        let shop = Shop::start(Spec { seats, flow: Flow::Direct, stub: Stub::Declines(1), ..RIGHT }).await;
+        let flags = format!("{} --count-wait 0 --rounds 2 --reset {}/reset", shop.flags(), shop.origin);
+        let (status, output) = loadtest(&format!("race {flags}"), "/".as_ref()).await;
+        assert_eq!(status, Some(exit::OK), "{output}");
+        assert!(output.contains("Round 2 of 2") && output.contains("  402 "), "{output}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_proxy_that_cannot_work_is_rejected_before_the_first_purchase() {
+    let shop = Shop::start(RIGHT).await;
+    let busy_port = shop.origin.rsplit(':').next().unwrap();
+    let cases = [
+        ("--seats 10 PROXY", "needs --charges"),
+        ("--seats 10 CHARGES PROXY --twice 0", "cannot be retried safely"),
+        ("--seats 8 CHARGES PROXY", "--seats must be at least 9"),
+        ("--seats 10 CHARGES PROXY --twice 3", "--seats must be at least 11"),
+        ("--seats 12 CHARGES PROXY -d {quantity}", "--seats must be at least 13"),
+        ("--seats 10 CHARGES --payment-proxy 4001", "expected [ADDRESS:]PORT=URL"),
+        ("--seats 10 CHARGES --payment-proxy 4001=4000", "expected [ADDRESS:]PORT=URL"),
+        ("--seats 10 CHARGES --payment-proxy 0=STUB", "expected [ADDRESS:]PORT=URL"),
+        ("--seats 10 CHARGES --payment-proxy 4001=ftp://127.0.0.1", "expected [ADDRESS:]PORT=URL"),
+        ("--seats 10 CHARGES --payment-proxy 4001=http://me:hunter2@127.0.0.1", "only a host"),
+        ("--seats 10 CHARGES --payment-proxy 4001=localhost:4001", "another port than the stub"),
+        ("--seats 10 CHARGES --payment-proxy BUSY=STUB", "cannot listen on 127.0.0.1:"),
+    ];
+    for_each_concurrent(cases, async |(flags, message)| {
+        let flags = flags
+            .replace("PROXY", &format!("--payment-proxy {}=STUB", testkit::free_ports(1)[0]))
+            .replace("CHARGES", "--charges STUB/charges")
+            .replace("STUB", &shop.stub_origin)
+            .replace("BUSY", busy_port);
+        let (status, output) = loadtest(&format!("race {}/buy/1 {flags}", shop.origin), "/".as_ref()).await;
+        assert_eq!(status, Some(exit::ERROR), "{output}");
+        assert!(has_phrase(&output, message) && !output.contains("hunter2"), "{output}");
+    })
+    .await;
+    assert_eq!(shop.records.lock().unwrap().highest_buyer, 0);
+}

@@ -1,0 +1,47 @@
+//! `loadtest race` tests our own shop, with the payment proxy between billing and the gateway.
+
+use serde_json::json;
+
+use crate::separate_shop::MultiProcessShop;
+use crate::{command, exit, has_phrase, run};
+
+/// Prints the authorizations in the gateway's ledger. Each reserves money on a card.
+const COUNT_CHARGES: &str = r#"
+import sqlite3
+print(*sqlite3.connect("gateway.db").execute("select count(*) from entry where kind = 'authorize'").fetchone())"#;
+
+#[thorough::only]
+#[tokio::test]
+async fn our_shop_is_overcharged_with_fresh_payment_keys_and_passes_with_stable_ones() {
+    let Some(python) = testkit::Tool::PYTHON.find() else { return };
+    let port = testkit::free_ports(1)[0];
+    let proxy_url = format!("http://127.0.0.1:{port}");
+    let shop =
+        MultiProcessShop::start_with(Some(&proxy_url), |_, _, locks| format!("--lock-urls {}", locks[0]))
+            .await;
+    let folder = shop.folder.path();
+    std::fs::write(folder.join("charges.py"), COUNT_CHARGES).unwrap();
+
+    let cases = [
+        ("stable", exit::OK, "A lost payment reply causes no extra charge (POST /v1/authorizations"),
+        ("fresh", exit::VIOLATION, "The reply to POST /v1/authorizations was lost"),
+    ];
+    for (keys, expected_status, message) in cases {
+        let price = json!({ "amount_minor": 4900, "currency": "EUR" });
+        let event = json!({ "id": keys, "name": keys, "capacity": 10, "price": price });
+        let request = testkit::http_client().post(format!("{}/v1/events", shop.front_door_url)).json(&event);
+        request.send().await.unwrap().error_for_status().unwrap();
+
+        let body =
+            json!({ "buyer": "{buyer}", "card": "card_ok", "items": [{ "event_id": keys, "quantity": 1 }] });
+        let args = format!(
+            "race {}/v1/purchases --seats 10 -d {body} -H Payment-Key:{keys} --payment-proxy {port}={}",
+            shop.front_door_url, shop.gateway_url
+        );
+        let count_command = format!("{} charges.py", python.display());
+        let (status, output) = run(command(&args, folder).args(["--charges-command", &count_command])).await;
+
+        assert_eq!(status, Some(expected_status), "{output}");
+        assert!(has_phrase(&output, message), "{output}");
+    }
+}
