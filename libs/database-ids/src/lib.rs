@@ -1,18 +1,33 @@
 //! Keeps a shop from selling unless its four databases belong together (decision 0037).
 //!
 //! A database that is new beside the others has forgotten its sales, so a retry would be charged again, or a
-//! seat sold again. So would two instances of one service on different databases. To detect both:
+//! seat sold again. So would an older copy, and two instances of one service on different databases. To
+//! detect all three:
 //!
-//! 1. A migration gives each database a random id, such as `checkout-3f9a0c61d2e4b857`.
-//! 2. At the first sale, each service stores the ids of its *partners*: the services that it calls, or that
-//!    call it.
-//! 3. Each call between services, and each response, has these ids in a header. [`Mismatch::find`] compares
-//!    them.
+//! 1. Each database has a random id, such as `checkout-3f9a0c61d2e4`.
+//! 2. A service's *partners* are the services that it calls, or that call it. Before an instance first
+//!    exchanges a write with one, it adds a random *start id* to its own database.
+//! 3. Each call between services, and each response, has these ids in a header. At a write, the partner
+//!    stores the database ids and the sender's latest start id.
+//! 4. A database with another id than the stored one was replaced. One that lacks the stored start id is an
+//!    older copy.
 //!
-//! [`Partners`] does this for one instance. The front door compares the headers of all instances.
+//! | file | what it does |
+//! |---|---|
+//! | `id.rs` | the ids, and their text form |
+//! | `header.rs` | what one instance says about the databases |
+//! | `mismatch.rs` | compares the instances, and says what to do |
+//! | `store.rs` | reads and writes the ids |
+//! | `known.rs` | an instance's cached ids, and what it must add to them |
+//! | `partners.rs` | checks one instance's calls and responses |
 
-mod ids;
+mod header;
+mod id;
+mod known;
+mod mismatch;
 mod partners;
+mod store;
 
-pub use ids::Mismatch;
+pub use id::Service;
+pub use mismatch::Mismatch;
 pub use partners::Partners;

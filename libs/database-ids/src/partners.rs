@@ -3,7 +3,6 @@
 //! Safety rests on the comparison in each call and response, because a database can be replaced at any
 //! moment. The periodic comparison makes `/readyz` and the log tell the operator before a buyer notices.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,19 +10,19 @@ use anyhow::Context as _;
 use axum::http::{HeaderMap, HeaderValue};
 use futures::future::{BoxFuture, join_all, ready};
 use parking_lot::Mutex;
-use service_db::{Db, with_reader, with_writer};
-use service_kit::peer::CallCheck;
-use service_kit::service::RequestCheck;
-use service_kit::{HttpService, Peer, Problem, ServiceArgs};
+use service_db::{Db, in_time};
+use service_kit::{HeaderCheck, HttpService, Peer, Problem, ServiceArgs};
 use tokio_util::sync::CancellationToken;
 
-use crate::ids::{HEADER, Ids, Mismatch, last_reported, service_of};
+use crate::header::{HEADER, Ids};
+use crate::id::{Accepted, Service};
+use crate::known::Known;
+use crate::mismatch::Mismatch;
+use crate::store;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Stores a partner's id, unless another request or instance has stored one since `$3` was read.
-const REMEMBER: &str = "insert into database_id (service, id) values ($1, $2)
-    on conflict (service) do update set id = excluded.id where database_id.id = $3";
+/// An instance has up to two partners, and their instances soon send the same header.
+const PASSED_HEADERS_MAX: usize = 8;
 
 /// The database ids that an instance knows. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -32,47 +31,63 @@ pub struct Partners(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     db: Db,
-    service: &'static str,
     instance: String,
-    /// The ids of `--accept-databases`.
-    accepted: Vec<String>,
-    known: Mutex<Arc<Known>>,
+    snapshot: Mutex<Arc<Snapshot>>,
+    /// Held while the snapshot is replaced. So a slow read cannot undo a later one, and a burst of first
+    /// requests writes only once.
+    updating: tokio::sync::Mutex<()>,
     /// The result of the last periodic comparison.
     mismatch: Mutex<Option<Mismatch>>,
 }
 
-/// The table `database_id`, as last read.
+/// [`Known`], and what each sale needs of it.
 #[derive(Debug)]
-struct Known {
-    by_service: BTreeMap<String, String>,
-    ids: Ids,
+struct Snapshot {
+    known: Known,
     header: HeaderValue,
+    mismatch: Option<Mismatch>,
+    /// The partners' headers that match and have nothing new. They need no parsing.
+    passed: Mutex<Vec<HeaderValue>>,
+}
+
+impl Snapshot {
+    fn new(known: Known) -> Arc<Self> {
+        let header = known.ids.to_string().try_into().expect("ids are ASCII");
+        Arc::new(Self { header, mismatch: known.mismatch(), passed: Mutex::default(), known })
+    }
 }
 
 impl Partners {
     /// Reads the ids in the database of `service`.
     ///
     /// # Errors
-    /// They cannot be read.
-    pub async fn open(service: &'static str, db: &Db, args: &ServiceArgs) -> anyhow::Result<Self> {
-        let accepted: Vec<_> = args.accept.accept_databases.iter().map(|id| id.trim().to_owned()).collect();
-        let known = Known::read(db, service, &accepted).await.context("cannot read the database's id")?;
+    /// They cannot be read, or `--accept-databases` is invalid.
+    pub async fn open(service: Service, db: &Db, args: &ServiceArgs) -> anyhow::Result<Self> {
+        let accepted = Accepted::parse_setting(&args.accept.accept_databases)?;
+        let mut rows = store::read(db).await.context("cannot read the database's id")?;
+        // A database whose tables were emptied is a new one.
+        if rows.database_of(service).is_none() {
+            store::create_id(db, service).await.context("cannot give the database an id")?;
+            rows = store::read(db).await.context("cannot read the database's id")?;
+        }
+        let own = rows.database_of(service).context("the database has no id")?;
+
         // Calls carry the cached id, so it must stay that of the database in use.
-        db.pin(format!("select id from database_id where service = '{service}'"), known.ids.own.clone());
+        db.pin(format!("select id from database_id where service = '{service}'"), own.to_string());
+        let mut known = Known::new(own, accepted);
+        known.update(&rows);
         Ok(Self(Arc::new(Inner {
             db: db.clone(),
-            service,
             instance: args.instance.clone(),
-            accepted,
-            known: Mutex::new(known),
+            snapshot: Mutex::new(Snapshot::new(known)),
+            updating: tokio::sync::Mutex::default(),
             mismatch: Mutex::default(),
         })))
     }
 
     /// Adds the check to a service: it is not ready during a mismatch, and rejects requests.
     pub fn protect(&self, service: HttpService) -> HttpService {
-        let service =
-            service.ready_if("database ids", self.clone(), |partners| ready(partners.last_comparison()));
+        let service = service.ready_if("database ids", self.clone(), |partners| ready(partners.may_write()));
         service.checked_with(self.clone())
     }
 
@@ -86,8 +101,10 @@ impl Partners {
         let partners = self.clone();
         async move {
             let compare = || async {
+                let updating = partners.0.updating.lock().await;
                 // Another instance may have stored an id. If the read fails, the check `database` says so.
-                _ = partners.reload().await;
+                _ = partners.reread().await;
+                drop(updating);
                 partners.compare_with(&callees).await;
                 Ok::<_, std::convert::Infallible>(())
             };
@@ -97,10 +114,14 @@ impl Partners {
 
     async fn compare_with(&self, callees: &[Peer]) {
         join_all(callees.iter().map(Peer::identify)).await;
-        let mut instances = Vec::from_iter(last_reported(callees));
-        instances.push(self.known().ids.clone());
+        let reported = Ids::last_reported(callees);
+        let snapshot = self.snapshot();
+        let mismatch = if snapshot.known.is_replaced {
+            snapshot.mismatch.clone()
+        } else {
+            Mismatch::between(&Vec::from_iter(reported.iter().chain([&snapshot.known.ids])))
+        };
 
-        let mismatch = Mismatch::between(&instances);
         let previous = std::mem::replace(&mut *self.0.mismatch.lock(), mismatch.clone());
         let instance = self.0.instance.as_str();
         match mismatch {
@@ -112,81 +133,124 @@ impl Partners {
         }
     }
 
-    /// Checks a partner's ids. Before a write, it also stores the partner's id, if that is new.
-    async fn meet(&self, headers: &HeaderMap, is_write: bool) -> Result<(), Problem> {
-        let Some(theirs) = &Ids::from_headers(headers) else { return Ok(()) };
-        let service = service_of(&theirs.own);
-        let known = self.known();
-        if let Some(mismatch) = Mismatch::between(&[&known.ids, theirs]) {
-            return Err(mismatch.into());
-        }
-        let stored = known.by_service.get(service).map(String::as_str);
-        if !is_write || stored == Some(&theirs.own) {
+    fn may_write(&self) -> Result<(), Mismatch> {
+        let compared = self.0.mismatch.lock().clone();
+        compared.or_else(|| self.snapshot().mismatch.clone()).map_or(Ok(()), Err)
+    }
+
+    /// Checks a partner's header. Before a write, it also stores the ids that are new.
+    async fn meet(&self, header: &HeaderValue, is_write: bool) -> Result<(), Problem> {
+        let Some(partner) = &header.to_str().ok().and_then(Ids::parse) else { return Ok(()) };
+        let compare = |snapshot: &Snapshot| match Mismatch::between(&[&snapshot.known.ids, partner]) {
+            Some(mismatch) => Err(mismatch),
+            None => snapshot.mismatch.clone().map_or(Ok(()), Err),
+        };
+
+        // 1. Compare the ids.
+        in_time(self.look_for_start(partner)).await.map_err(|error| service_db::problem(&error))?;
+        let snapshot = self.snapshot();
+        compare(&snapshot)?;
+        if !is_write {
             return Ok(());
         }
 
-        // Boxed, because only the first sale gets here.
-        let remember = Box::pin(async {
-            with_writer!(self.0.db, c => {
-                sqlx::query(REMEMBER).bind(service).bind(&theirs.own).bind(stored).execute(c).await.map(drop)
-            })?;
-            self.reload().await
+        // 2. If all are stored, this header needs no further check until the snapshot is replaced.
+        if snapshot.known.additions(Some(partner)).is_empty() {
+            let mut passed = snapshot.passed.lock();
+            if passed.len() < PASSED_HEADERS_MAX && snapshot.known.missing_start(partner).is_none() {
+                passed.push(header.clone());
+            }
+            return Ok(());
+        }
+
+        // 3. Store them. Of two partners that race, the database stores one, so compare again.
+        in_time(self.store(Some(partner))).await.map_err(|error| service_db::problem(&error))?;
+        Ok(compare(&self.snapshot())?)
+    }
+
+    /// Records whether this database lacks the start that `partner` remembers. The record stays while that
+    /// partner is silent.
+    async fn look_for_start(&self, partner: &Ids) -> sqlx::Result<()> {
+        let is_recorded =
+            |known: &Known| known.missing_start(partner) == known.ids.lost.get(&partner.service()).copied();
+        if is_recorded(&self.snapshot().known) {
+            return Ok(());
+        }
+
+        let _updating = self.0.updating.lock().await;
+        if is_recorded(&self.snapshot().known) {
+            return Ok(());
+        }
+        self.reread().await?;
+        self.change(|known| match known.missing_start(partner) {
+            Some(start) => _ = known.ids.lost.insert(partner.service(), start),
+            None => _ = known.ids.lost.remove(&partner.service()),
         });
-        let known = remember.await.map_err(|error| service_db::problem(&error))?;
-        // Of two partners that race, the database has stored one.
-        Mismatch::between(&[&known.ids, theirs]).map_or(Ok(()), |mismatch| Err(mismatch.into()))
+        Ok(())
     }
 
-    async fn reload(&self) -> sqlx::Result<Arc<Known>> {
-        let known = Known::read(&self.0.db, self.0.service, &self.0.accepted).await?;
-        *self.0.known.lock() = known.clone();
-        Ok(known)
+    /// Stores this instance's start and the ids of `partner`, unless another request has done so.
+    async fn store(&self, partner: Option<&Ids>) -> sqlx::Result<()> {
+        let _updating = self.0.updating.lock().await;
+        let snapshot = self.snapshot();
+        let additions = snapshot.known.additions(partner);
+        let is_mismatched = |partner| Mismatch::between(&[&snapshot.known.ids, partner]).is_some();
+        if additions.is_empty() || partner.is_some_and(is_mismatched) {
+            return Ok(());
+        }
+
+        store::add(&self.0.db, &additions).await?;
+        self.change(|known| known.instance_start = additions.own_start.or(known.instance_start));
+        self.reread().await
     }
 
-    fn known(&self) -> Arc<Known> {
-        self.0.known.lock().clone()
+    /// The caller must hold `updating`.
+    async fn reread(&self) -> sqlx::Result<()> {
+        match store::read(&self.0.db).await {
+            Ok(rows) => self.change(|known| known.update(&rows)),
+            // New connections are rejected, but the open ones could still write to the other database.
+            Err(_) if self.0.db.is_replaced() => self.change(|known| known.is_replaced = true),
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
-    fn last_comparison(&self) -> Result<(), Mismatch> {
-        self.0.mismatch.lock().clone().map_or(Ok(()), Err)
+    /// The caller must hold `updating`.
+    fn change(&self, change: impl FnOnce(&mut Known)) {
+        let mut known = self.snapshot().known.clone();
+        change(&mut known);
+        *self.0.snapshot.lock() = Snapshot::new(known);
+    }
+
+    fn snapshot(&self) -> Arc<Snapshot> {
+        self.0.snapshot.lock().clone()
     }
 }
 
-impl CallCheck for Partners {
-    fn add_headers(&self, request: &mut HeaderMap) {
-        request.insert(HEADER, self.known().header.clone());
+impl HeaderCheck for Partners {
+    fn add_headers(&self, headers: &mut HeaderMap) {
+        headers.insert(HEADER, self.snapshot().header.clone());
     }
 
-    fn check<'a>(&'a self, response: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>> {
-        Box::pin(self.meet(response, is_write))
-    }
-}
-
-impl RequestCheck for Partners {
-    /// Rejects a request from a mismatched caller, and every write while the callees do not match.
-    fn check<'a>(&'a self, request: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>> {
-        match self.last_comparison() {
-            Err(mismatch) if is_write => Box::pin(ready(Err(mismatch.into()))),
-            _ => CallCheck::check(self, request, is_write),
+    fn check<'a>(&'a self, headers: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>> {
+        if is_write && let Err(mismatch) = self.may_write() {
+            return Box::pin(ready(Err(mismatch.into())));
+        }
+        match headers.get(HEADER) {
+            Some(header) if !self.snapshot().passed.lock().contains(header) => {
+                Box::pin(self.meet(header, is_write))
+            }
+            _ => Box::pin(ready(Ok(()))),
         }
     }
 
-    fn add_headers(&self, response: &mut HeaderMap) {
-        CallCheck::add_headers(self, response);
-    }
-}
-
-impl Known {
-    async fn read(db: &Db, service: &str, accepted: &[String]) -> sqlx::Result<Arc<Self>> {
-        let rows: Vec<(String, String)> =
-            with_reader!(db, c => sqlx::query_as("select service, id from database_id").fetch_all(c).await)?;
-        let mut by_service = BTreeMap::from_iter(rows);
-        let own = by_service.remove(service).ok_or(sqlx::Error::RowNotFound)?;
-
-        // An accepted id only adds an alternative to a stored one, so a mistyped one changes nothing.
-        let alternatives = accepted.iter().filter(|id| by_service.contains_key(service_of(id)));
-        let ids = Ids { own, partners: by_service.values().chain(alternatives).cloned().collect() };
-        let header = ids.to_string().try_into().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
-        Ok(Arc::new(Self { by_service, ids, header }))
+    /// Adds this instance's start, which the partner must store before it writes.
+    fn prepare_write(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        match self.may_write() {
+            Ok(()) if !self.snapshot().known.has_started() => Box::pin(async {
+                in_time(self.store(None)).await.map_err(|error| service_db::problem(&error))
+            }),
+            result => Box::pin(ready(result.map_err(Problem::from))),
+        }
     }
 }

@@ -97,6 +97,11 @@ impl Db {
         }
     }
 
+    /// Whether the last new connection has found a database without the [pinned](Db::pin) result.
+    pub fn is_replaced(&self) -> bool {
+        matches!(&self.inner, Inner::Postgres(engine) if engine.is_replaced())
+    }
+
     pub fn engine(&self) -> Engine {
         match &self.inner {
             Inner::Sqlite(_) => Engine::Sqlite,

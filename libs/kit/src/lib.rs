@@ -38,6 +38,7 @@ pub use observing::{machine, metrics, profile, telemetry, traces};
 pub use serving::{bearer, extract, hosts, problem, server, service};
 pub use starting::{args, limits, shutdown};
 
+pub use calling::header_check::HeaderCheck;
 pub use calling::outgoing::{NoResponse, Outgoing};
 pub use calling::peer::{CallError, Peer, PeerResponse, http_client, http_client_builder};
 pub use calling::retries::{Attempts, backoff_after};

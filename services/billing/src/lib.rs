@@ -28,7 +28,7 @@ mod workers;
 
 use std::time::Duration;
 
-use database_ids::Partners;
+use database_ids::{Partners, Service};
 use guard::{Guards, fence};
 use service_db::Db;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks};
@@ -68,7 +68,7 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
     // Connect to the dependencies.
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
-    let partners = Partners::open("billing", &db, &service).await?;
+    let partners = Partners::open(Service::Billing, &db, &service).await?;
     let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TIMEOUT)?
         .only_to("gateway")
         .checked_with(partners.clone());

@@ -36,7 +36,7 @@ pub use store::MIGRATIONS;
 use std::time::Duration;
 
 use axum::Router;
-use database_ids::Partners;
+use database_ids::{Partners, Service};
 use guard::{Guards, fence};
 use service_db::Db;
 use service_kit::server::DRAIN;
@@ -111,7 +111,7 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let listener = service_kit::bind(config.service.listen)?;
     let mut checkout = assemble(&config, &shutdown).await?;
-    let partners = Partners::open("checkout", &checkout.store.db, &config.service).await?;
+    let partners = Partners::open(Service::Checkout, &checkout.store.db, &config.service).await?;
     for peer in [&mut checkout.inventory, &mut checkout.billing] {
         peer.instances().log_as(&config.service.instance);
         *peer = peer.clone().checked_with(partners.clone());

@@ -15,7 +15,7 @@ mod domain;
 mod http;
 mod store;
 
-use database_ids::Partners;
+use database_ids::{Partners, Service};
 use service_db::Db;
 use service_kit::{Faults, HttpService, Running, Starting};
 use tokio_util::sync::CancellationToken;
@@ -38,7 +38,7 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
     let Config { service, late } = config;
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
-    let partners = Partners::open("gateway", &db, &service).await?;
+    let partners = Partners::open(Service::Gateway, &db, &service).await?;
 
     let faults = Faults::new(service.enable_faults, &http::FAULT_POINTS);
     let ledger = Ledger { store: Store::new(db.clone()) };

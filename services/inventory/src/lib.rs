@@ -22,7 +22,7 @@ mod store;
 
 use std::time::Duration;
 
-use database_ids::Partners;
+use database_ids::{Partners, Service};
 use guard::{Guards, ServerProbe, ShopRun};
 use service_kit::telemetry::CONTEXT;
 use service_kit::{Faults, HttpService, Running, Starting, Tasks, repeat};
@@ -67,7 +67,7 @@ async fn start_instance(
     // Connect to the dependencies.
     let listener = service_kit::bind(service.listen)?;
     let store = Store::connect(&service.database_url).await?;
-    let partners = Partners::open("inventory", &store.db, &service).await?;
+    let partners = Partners::open(Service::Inventory, &store.db, &service).await?;
     let token_floor = store.highest_token().await?;
     let guards = guard.guards(&service.instance, token_floor, store.db.clone())?;
     guards.require_one_cluster(&store.db, shop).await?;

@@ -163,7 +163,16 @@ impl Shop {
         self.start_services(config).await?;
         self.check_databases_match().await?;
 
-        let ready = self.wait_until_ready(nodes);
+        // On a busy machine, the services may need another health check to find a mismatch.
+        let ready = async {
+            let mut ready = std::pin::pin!(self.wait_until_ready(nodes));
+            loop {
+                match tokio::time::timeout(SERVICE_CHECK_TIMEOUT, &mut ready).await {
+                    Ok(result) => return result,
+                    Err(_) => self.check_databases_match().await?,
+                }
+            }
+        };
         self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
     }
 

@@ -6,19 +6,20 @@
 use std::{
     fmt, io,
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
-use sqlx::{ConnectOptions as _, Connection as _, Row as _};
+use sqlx::{ConnectOptions as _, Connection as _};
 use sqlx_postgres::{PgConnectOptions, PgConnection};
 use tokio::time::timeout;
 
 use super::{
     error_code,
     parameters::Parameters,
+    pin::Pin,
     settings::{self, SessionAccess},
     tls,
 };
@@ -36,9 +37,6 @@ const INVALID_CATALOG_NAME: &str = "3D000";
 const POOLER_ADVICE: &str = "a connection pooler such as PgBouncer does not forward the settings that the \
     shop needs; connect directly to PostgreSQL";
 
-const OTHER_DATABASE: &str =
-    "the database was replaced while this instance was running; restore it, or restart the instance";
-
 /// The same database on one or more hosts.
 #[derive(Clone)]
 pub(super) struct HostList {
@@ -52,8 +50,7 @@ pub(super) struct HostList {
     pub(super) primary: Arc<Primary>,
     /// The highest WAL timeline seen on a primary. Promoting a standby starts a higher one.
     timeline: Arc<AtomicU32>,
-    /// A query and its result: see [`crate::Db::pin`].
-    pub(super) pinned: Arc<OnceLock<(String, String)>>,
+    pub(super) pin: Arc<Pin>,
 }
 
 /// What a new connection will be used for.
@@ -91,7 +88,7 @@ impl HostList {
             preferred: Arc::default(),
             primary: Arc::default(),
             timeline: Arc::default(),
-            pinned: Arc::default(),
+            pin: Arc::default(),
         })
     }
 
@@ -171,14 +168,8 @@ impl HostList {
             return Ok((connection, SessionAccess::Replaced));
         }
 
-        if matches!(access, SessionAccess::Writable(_) | SessionAccess::ReadOnly)
-            && let Some((query, expected)) = self.pinned.get()
-        {
-            // Not prepared, which saves a round trip.
-            let row = sqlx::raw_sql(sqlx::AssertSqlSafe(query.as_str())).fetch_one(&mut connection).await?;
-            if row.try_get::<&str, _>(0)? != expected {
-                return Err(io::Error::other(OTHER_DATABASE).into());
-            }
+        if matches!(access, SessionAccess::Writable(_) | SessionAccess::ReadOnly) {
+            self.pin.check(&mut connection).await?;
         }
         Ok((connection, access))
     }

@@ -14,6 +14,7 @@ mod hosts;
 mod names;
 mod parameters;
 mod password_file;
+mod pin;
 mod settings;
 mod spelling;
 mod tls;
@@ -102,7 +103,11 @@ impl PostgresDb {
     }
 
     pub(crate) fn pin(&self, query: String, result: String) {
-        self.hosts.pinned.get_or_init(|| (query, result));
+        self.hosts.pin.set(query, result);
+    }
+
+    pub(crate) fn is_replaced(&self) -> bool {
+        self.hosts.pin.has_failed()
     }
 
     pub(crate) fn writers(&self) -> &Arc<Pool<PgConnection>> {

@@ -85,7 +85,7 @@ fn lost_file_error(path: &Path, change: &str) -> sqlx::Error {
          use this database, then start them again"
     } else {
         "so a restart would lose all new writes. If it was moved, move it back. Otherwise stop \
-         the service, and restart it from your latest backup"
+         the shop, and restore all four databases from one backup"
     };
     cannot_write(format!("{} {change} while the service was running, {consequence}", path.display()))
 }

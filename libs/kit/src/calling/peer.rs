@@ -12,10 +12,10 @@
 use std::collections::HashMap;
 use std::panic::Location;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use http::{HeaderValue, Response};
 use parking_lot::Mutex;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
@@ -23,6 +23,7 @@ use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::calling::header_check::HeaderCheck;
 pub use crate::calling::http_client::{causes, http_client, http_client_builder, shared_tls_client_builder};
 use crate::calling::instances::{Instances, is_dns_url};
 use crate::calling::outgoing::{NoResponse, Outgoing};
@@ -89,16 +90,7 @@ impl From<CallError> for Problem {
 #[derive(Debug, Clone)]
 pub struct Peer {
     inner: Arc<Inner>,
-    call_check: Option<Arc<dyn CallCheck>>,
-}
-
-/// Adds headers to a peer's calls, and checks those of its successful responses.
-pub trait CallCheck: std::fmt::Debug + Send + Sync {
-    /// Adds the headers to a request.
-    fn add_headers(&self, request: &mut HeaderMap);
-
-    /// After an error, the response is discarded, and the call's outcome is unknown.
-    fn check<'a>(&'a self, response: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>>;
+    call_check: Option<Arc<dyn HeaderCheck>>,
 }
 
 #[derive(Debug)]
@@ -109,6 +101,8 @@ struct Inner {
     /// A round-robin counter per call site. With a shared counter, two alternating calls would each reach
     /// only every second instance.
     call_counters: Mutex<HashMap<CallSite, usize>>,
+    /// Whether a response of this service has passed the [`HeaderCheck`].
+    has_passed_check: AtomicBool,
     http: reqwest::Client,
     timeout: Duration,
 }
@@ -189,6 +183,7 @@ impl Peer {
             instances,
             health_checks,
             call_counters: Mutex::default(),
+            has_passed_check: AtomicBool::new(false),
             http: http.clone(),
             timeout,
         };
@@ -206,14 +201,22 @@ impl Peer {
 
     /// Applies `check` to each call.
     #[must_use]
-    pub fn checked_with(self, check: impl CallCheck + 'static) -> Self {
+    pub fn checked_with(self, check: impl HeaderCheck + 'static) -> Self {
         Self { call_check: Some(Arc::new(check)), ..self }
     }
 
     /// Asks each instance for `/healthz`, which renews its
-    /// [`health_headers`](crate::instances::Instance::health_headers). Takes at most a second.
+    /// [`health_headers`](crate::instances::Instance::health_headers). Both sides run their
+    /// [`HeaderCheck`]. An instance has a second to respond.
     pub async fn identify(&self) {
-        self.inner.instances.identify(&self.inner.http).await;
+        let check = self.call_check.as_deref();
+        let responses = self.inner.instances.identify(&self.inner.http, &healthz_request(check)).await;
+        let Some(check) = check else { return };
+        for headers in responses {
+            if check.check(&headers, false).await.is_ok() {
+                self.inner.has_passed_check.store(true, Relaxed);
+            }
+        }
     }
 
     /// The base URLs as they were configured, without a trailing slash.
@@ -275,7 +278,7 @@ impl Peer {
 #[must_use = "nothing is sent until `.send()`"]
 pub struct Call<'p> {
     peer: &'p Inner,
-    check: Option<&'p dyn CallCheck>,
+    check: Option<&'p dyn HeaderCheck>,
     call_site: CallSite,
     request: Outgoing,
     timeout: Duration,
@@ -315,19 +318,27 @@ impl Call<'_> {
         instances.wait_for_search().await;
         instances.identify_once(http).await;
 
+        let call_number = self.peer.next_call_number(self.call_site);
         let mut request = self.request.clone();
+        let is_write = !request.method.is_safe();
         traces::propagate(&mut request.headers);
         if let Some(check) = self.check {
+            if is_write {
+                if !self.peer.has_passed_check.load(Relaxed) {
+                    // Boxed to keep every request's future small.
+                    Box::pin(self.check_before_first_write(check, call_number)).await?;
+                }
+                check.prepare_write().await.map_err(|problem| CallError::Busy { peer, problem })?;
+            }
             check.add_headers(&mut request.headers);
         }
 
-        let call_number = self.peer.next_call_number(self.call_site);
         let mut last_refusal = String::new();
         for instance in instances.round_robin(call_number) {
             match instance.send(http, &request, self.timeout).await {
                 Ok(response) => {
                     if let Some(check) = self.check.filter(|_| response.status().is_success()) {
-                        let checked = check.check(response.headers(), !request.method.is_safe()).await;
+                        let checked = check.check(response.headers(), is_write).await;
                         // Its text may say that nothing was done, but this call has been executed.
                         let reason =
                             |problem: Problem| format!("its response was discarded ({})", problem.slug);
@@ -347,6 +358,30 @@ impl Call<'_> {
             }
         }
         Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(last_refusal) })
+    }
+
+    /// Checks a response to `/healthz`, because the write's own response would come too late to prevent it.
+    async fn check_before_first_write(
+        &self,
+        check: &dyn HeaderCheck,
+        call_number: usize,
+    ) -> Result<(), CallError> {
+        let Inner { name: peer, instances, http, has_passed_check, .. } = self.peer;
+        let request = healthz_request(Some(check));
+        let mut last_failure = String::new();
+        for instance in instances.round_robin(call_number) {
+            match instance.send(http, &request, self.timeout).await {
+                Ok(response) => {
+                    let checked = check.check(response.headers(), false).await;
+                    checked.map_err(|problem| CallError::Busy { peer, problem })?;
+                    // A proxy responds with 5xx while its instance is down.
+                    has_passed_check.fetch_or(!response.status().is_server_error(), Relaxed);
+                    return Ok(());
+                }
+                Err(error) => last_failure = error.to_string(),
+            }
+        }
+        Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(last_failure) })
     }
 
     /// Retries until the request succeeds or gets [`CallError::Rejected`]. No retry is scheduled later than
@@ -373,6 +408,14 @@ impl Call<'_> {
             }
         }
     }
+}
+
+fn healthz_request(check: Option<&dyn HeaderCheck>) -> Outgoing {
+    let mut request = Outgoing::get("/healthz");
+    if let Some(check) = check {
+        check.add_headers(&mut request.headers);
+    }
+    request
 }
 
 /// Parses a successful response, or turns an error response into the matching [`CallError`].

@@ -85,8 +85,7 @@ pub struct ServiceArgs {
 /// The way to continue after a database was lost.
 #[derive(Debug, Clone, clap::Args)]
 pub struct AcceptArgs {
-    /// Continue with these new databases, although the records in their predecessors are lost. The error
-    /// names their ids
+    /// Continue although a database was lost or is an older copy. The error names the ids
     #[arg(long, env = "ACCEPT_DATABASES", value_name = "IDS", value_delimiter = ',')]
     pub accept_databases: Vec<String>,
 }

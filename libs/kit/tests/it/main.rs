@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod faults;
+mod header_check;
 mod instances;
 mod peer;
 mod profile;

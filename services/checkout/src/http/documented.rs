@@ -34,7 +34,7 @@ fn own_problems() -> Vec<Problem> {
         CheckoutError::Busy(Rejection::new("overloaded", "")).into(),
         CheckoutError::NotFound.into(),
         ProblemKind::AuditTooLarge.problem(),
-        database_ids::Mismatch::Split("inventory".to_owned()).into(),
+        database_ids::Mismatch::Split(database_ids::Service::Inventory).into(),
     ]);
     problems
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use http::Response;
+use http::{HeaderMap, Response};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -84,10 +84,14 @@ pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
 }
 
 /// Finds out which program is at each URL. Unlike a check, it does not wait for the instances' own
-/// dependencies.
-pub(super) async fn identify(instances: &[Arc<Instance>], http: &reqwest::Client) {
-    join_all(instances.iter().map(async |instance| {
-        let response = Outgoing::get("/healthz").send(http, instance.url(), HEALTHZ_TIMEOUT).await.ok();
+/// dependencies. Returns the response headers of the instances that are running.
+pub(super) async fn identify(
+    instances: &[Arc<Instance>],
+    http: &reqwest::Client,
+    request: &Outgoing,
+) -> Vec<HeaderMap> {
+    let responses = join_all(instances.iter().map(async |instance| {
+        let response = request.send(http, instance.url(), HEALTHZ_TIMEOUT).await.ok();
         if let Some(response) = &response {
             instance.record_service(service_in(response));
         }
@@ -95,9 +99,12 @@ pub(super) async fn identify(instances: &[Arc<Instance>], http: &reqwest::Client
         if instance.identity.is_none() {
             instance.record_health_headers(response.as_ref());
         }
+        // A proxy responds with 5xx while its instance is down.
+        response.filter(|response| instance.why_wrong().is_none() && !response.status().is_server_error())
     }))
     .await;
     log_wrong_urls(instances);
+    responses.into_iter().flatten().map(|response| response.into_parts().0.headers).collect()
 }
 
 fn log_wrong_urls(instances: &[Arc<Instance>]) {

@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
 use futures::future::select_ok;
+use http::HeaderMap;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -38,6 +39,7 @@ pub use self::dns_name::is_dns_url;
 pub use self::health::Status;
 pub use self::instance::Instance;
 use self::instance::{CallerName, KnownInstances};
+use crate::calling::outgoing::Outgoing;
 use crate::input;
 
 /// How long a request waits for the first discovery result after startup.
@@ -128,8 +130,9 @@ impl Instances {
         }
     }
 
-    pub(crate) async fn identify(&self, http: &reqwest::Client) {
-        checks::identify(&self.list(), http).await;
+    /// Sends this `/healthz` request to each instance. Returns the headers of the responses.
+    pub(crate) async fn identify(&self, http: &reqwest::Client, request: &Outgoing) -> Vec<HeaderMap> {
+        checks::identify(&self.list(), http, request).await
     }
 
     /// Before the first request to a list of several URLs, asks which program is at each. Later, the checks
@@ -139,7 +142,7 @@ impl Instances {
             let instances = self.list();
             if instances.len() > 1 && instances[0].expected_service.get().is_some() {
                 // Boxed to keep every request's future small.
-                Box::pin(checks::identify(&instances, http)).await;
+                Box::pin(checks::identify(&instances, http, &Outgoing::get("/healthz"))).await;
             }
         };
         self.identified.get_or_init(identify).await;

@@ -5,7 +5,7 @@
 //! and turn a panic into a 500.
 
 use std::{
-    fmt, future, io,
+    future, io,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -15,11 +15,10 @@ use axum::{
     body::{Body, Bytes, HttpBody as _},
     error_handling::HandleErrorLayer,
     extract::{MatchedPath, Request, State},
-    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode},
+    http::{HeaderName, HeaderValue, Method, StatusCode},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Response},
 };
-use futures::future::BoxFuture;
 use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
 use tower_http::{
     catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer,
@@ -29,6 +28,7 @@ use tracing::{Level, Span, field::Empty};
 
 use super::around::around;
 use crate::{
+    calling::header_check::HeaderCheck,
     experiments::faults::{Faults, RequestFault},
     observing::metrics::Metrics,
     observing::telemetry::CONTEXT,
@@ -52,17 +52,9 @@ pub(super) struct Layers {
     pub(super) in_flight_max: usize,
     /// The routes that accept bodies of up to [`LIST_LEN_MAX`] bytes.
     pub(super) long_body_routes: &'static [&'static str],
-    pub(super) check: Option<Arc<dyn RequestCheck>>,
-}
-
-/// A service's own check of its callers. It runs within the common layers, because each further axum layer
-/// costs a clone of all inner ones per request.
-pub trait RequestCheck: fmt::Debug + Send + Sync {
-    /// Runs before each of the service's own handlers. An error becomes the response.
-    fn check<'a>(&'a self, request: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>>;
-
-    /// Adds headers to each response, including those of the health checks.
-    fn add_headers(&self, response: &mut HeaderMap);
+    /// It runs within these layers, because each further axum layer costs a clone of all inner ones per
+    /// request.
+    pub(super) check: Option<Arc<dyn HeaderCheck>>,
 }
 
 /// What [`check_and_buffer`] needs.
@@ -70,10 +62,10 @@ pub trait RequestCheck: fmt::Debug + Send + Sync {
 struct RequestRules {
     service: &'static str,
     long_body_routes: &'static [&'static str],
-    check: Option<Arc<dyn RequestCheck>>,
+    check: Option<Arc<dyn HeaderCheck>>,
 }
 
-/// The error of a [`RequestCheck`]. It travels with the request through the inner layers, so that the
+/// The error of a [`HeaderCheck`]. It travels with the request through the inner layers, so that the
 /// rejection is traced and counted like a handler's.
 #[derive(Clone)]
 struct FailedCheck(Problem);
@@ -148,7 +140,7 @@ fn lost_reply() -> Response {
 
 /// Adds the path of the request to a problem, and the headers of `check` to any response.
 pub(super) fn complete_response(
-    check: Option<Arc<dyn RequestCheck>>,
+    check: Option<Arc<dyn HeaderCheck>>,
     request: &Request,
 ) -> impl FnOnce(Response) -> Response + use<> {
     let uri = request.uri().clone();

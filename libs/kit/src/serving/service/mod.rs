@@ -25,9 +25,9 @@ use serde_json::json;
 use utoipa::openapi::{OpenApi, RefOr};
 
 pub use self::around::around;
-pub use self::layers::RequestCheck;
 use self::layers::{Layers, complete_response};
 use crate::{
+    calling::header_check::HeaderCheck,
     experiments::faults::Faults,
     observing::metrics::{Format, Metrics, Sample},
     observing::profile,
@@ -50,7 +50,7 @@ pub struct HttpService {
     in_flight_max: usize,
     long_body_routes: &'static [&'static str],
     docs_path: &'static str,
-    check: Option<Arc<dyn RequestCheck>>,
+    check: Option<Arc<dyn HeaderCheck>>,
 }
 
 impl HttpService {
@@ -131,7 +131,7 @@ impl HttpService {
     }
 
     /// Applies `check` to each request.
-    pub fn checked_with(mut self, check: impl RequestCheck + 'static) -> Self {
+    pub fn checked_with(mut self, check: impl HeaderCheck + 'static) -> Self {
         self.check = Some(Arc::new(check));
         self
     }
@@ -166,9 +166,17 @@ impl HttpService {
             "version": env!("CARGO_PKG_VERSION"),
             "profile": profile::NAME,
         });
+        let healthz_check = check.clone();
+        let healthz = move |headers: HeaderMap| async move {
+            // The response's headers tell the caller the result. The process is alive either way.
+            if let Some(check) = healthz_check {
+                _ = check.check(&headers, false).await;
+            }
+            Json(healthz_body)
+        };
         let openapi: Bytes = with_descriptions(openapi).to_json().expect("a document of plain data").into();
         let common_endpoints = Router::new()
-            .route("/healthz", get(move || async move { Json(healthz_body) }))
+            .route("/healthz", get(healthz))
             .route(identity::PATH, identity::route(name, &instance))
             .route("/readyz", get(move || async move { checks.run(name).await }))
             .route("/metrics", get(move |headers: HeaderMap| async move { scrape(&metrics, &headers).await }))

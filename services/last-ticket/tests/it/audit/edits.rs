@@ -62,11 +62,11 @@ struct Change {
 
 /// Returns the edits of every row in a service's tables.
 ///
-/// Omits `database_id`. A running service takes an edit of it for a replaced database, and from its next
-/// check on rejects requests. `starts::database_ids` tests that.
+/// Omits `database_id` and `database_start`. A running service takes an edit of them for a replaced database,
+/// and from its next check on rejects requests. `starts::database_ids` tests that.
 pub(super) fn all(service: &'static str, tables: &[Table]) -> Vec<Edit> {
     let mut edits = Vec::new();
-    for table in tables.iter().filter(|table| table.name != "database_id") {
+    for table in tables.iter().filter(|table| !table.name.starts_with("database_")) {
         // `refused_token` is empty unless a lock holder was paused.
         assert!(!table.rows.is_empty() || table.name == "refused_token", "{} has no row to edit", table.name);
         for row_index in 0..table.rows.len() {

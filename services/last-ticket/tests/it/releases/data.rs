@@ -155,7 +155,7 @@ pub(crate) async fn stored_shop(release: Release, db: &TestDb) -> (TempDir, Shop
 }
 
 /// Runs statements in the database of a service.
-pub(super) async fn execute(config: &ShopConfig, service: &str, sql: &str) -> sqlx::Result<()> {
+pub(crate) async fn execute(config: &ShopConfig, service: &str, sql: &str) -> sqlx::Result<()> {
     let sql = sqlx::raw_sql(AssertSqlSafe(sql));
     if let Some(server) = &config.database_url {
         let mut connection = PgConnection::connect(&service_db::per_service_url(server, service)).await?;

@@ -1,76 +1,39 @@
 //! The shop sells only while its four databases belong together.
 
-use std::fs;
+mod older_copies;
+mod running;
+mod stopped;
+
 use std::os::unix::fs::MetadataExt as _;
 
-use last_ticket::{Shop, ShopConfig};
 use reqwest::Method;
 use serde_json::json;
-use sqlx::{AssertSqlSafe, Connection as _};
-use sqlx_postgres::PgConnection;
-use testkit::{DEADLINE, TestDb, eventually, for_each_engine, wait_ready};
-use tokio_util::sync::CancellationToken;
+use testkit::{DEADLINE, Reply, TestDb, eventually, for_each_engine, wait_ready};
 
+use self::stopped::Stopped;
 use super::buy;
 use crate::releases::Release;
-use crate::releases::data::stored_shop;
+use crate::releases::data::{execute, stored_shop};
 use crate::support::ApiClient;
 use crate::support::client::{cart, local_url, send_retrying};
 use crate::support::deployment::{Deployment, Topology};
 
 const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
 
-/// A stopped one-process shop, whose databases can be set aside.
-struct Stopped<'a> {
-    config: ShopConfig,
-    db: &'a TestDb,
+/// Returns the value that an error or a JSON body suggests for `ACCEPT_DATABASES`.
+fn suggested_setting(text: &str) -> &str {
+    let (_, rest) = text.split_once("ACCEPT_DATABASES=").expect(text);
+    let setting = rest.split('"').next().unwrap();
+    assert!(!setting.contains([',', ' ']), "Helm or a shell would split {setting}");
+    setting
 }
 
-impl<'a> Stopped<'a> {
-    fn new(dir: &std::path::Path, db: &'a TestDb) -> Self {
-        let mut config = ShopConfig::on_free_ports(dir).unwrap();
-        config.database_url = Some(db.url().to_owned()).filter(|url| !url.starts_with("sqlite:"));
-        Self { config, db }
-    }
-
-    async fn start(&self) -> Result<(Shop, ApiClient), String> {
-        let started = Shop::start(self.config.clone(), CancellationToken::new()).await;
-        Ok((started.map_err(|error| format!("{error:#}"))?, ApiClient::at(&self.config.ports)))
-    }
-
-    /// Starts the shop, sells a ticket of a new event to `buyer`, and stops.
-    async fn sell_to(&self, buyer: &str) {
-        let (shop, api) = self.start().await.unwrap();
-        api.event(buyer, 1).await;
-        send_retrying(api.purchase("k", &cart(buyer, "card_ok", &[buyer]))).await.is(201);
-        shop.stop().await.unwrap();
-    }
-
-    /// Checks that the shop does not start, and names exactly these services. Returns their new ids.
-    async fn assert_refuses(&self, lost: &str) -> Vec<String> {
-        let error = self.start().await.expect_err("the shop must not start");
-        assert!(error.contains(&format!("another database of {lost},")), "{error}");
-        error.split_once("ACCEPT_DATABASES=").unwrap().1.split(',').map(str::to_owned).collect()
-    }
-
-    /// Moves the database `from` to the name `to`, and deletes what was there.
-    async fn rename(&self, from: &str, to: &str) {
-        if self.config.database_url.is_some() {
-            self.db.end_sessions().await;
-            let drop = format!("drop database if exists {{db}}_{to}");
-            return self
-                .db
-                .administer(&[&drop, &format!("alter database {{db}}_{from} rename to {{db}}_{to}")])
-                .await;
-        }
-        for suffix in ["db", "db-wal", "db-shm"] {
-            let file = |name| self.config.data_dir.join(format!("{name}.{suffix}"));
-            _ = fs::remove_file(file(to));
-            if file(from).exists() {
-                fs::rename(file(from), file(to)).unwrap();
-            }
-        }
-    }
+/// Asks an instance of inventory for a seat at the event `gala`, as a checkout with these ids would.
+async fn hold_as(api: &ApiClient, index: usize, id: &str, ids: &str) -> Reply {
+    let request = api.request_on(api.ports().inventory[index], Method::PUT, &format!("/v1/holds/{id}"));
+    let body = json!({"buyer": id, "items": [{"event_id": "gala", "quantity": 1}]});
+    let request = request.header("database-ids", ids).header("lock-strategy", "atomic");
+    testkit::send(request.json(&body)).await
 }
 
 /// Waits until `/readyz` on this port fails, and its body contains `text`. Returns the body.
@@ -117,7 +80,12 @@ for_each_engine! {
         shop.rename("checkout", "aside").await;
         shop.rename("gateway", "aside").await;
 
-        shop.config.accept.accept_databases = vec!["checkout-".to_owned(), "gateway-mistyped".to_owned()];
+        shop.config.accept.accept_databases = vec!["checkout-".to_owned()];
+        let error = shop.start().await.expect_err("the setting is invalid");
+        assert!(error.contains(r#"ACCEPT_DATABASES contains "checkout-", which is not an id"#), "{error}");
+
+        // An id of no database changes nothing.
+        shop.config.accept.accept_databases = vec!["gateway-000000000000".to_owned()];
         shop.config.accept.accept_databases = shop.assert_refuses("checkout and gateway").await;
         shop.sell_to("ben").await;
         let accepted = std::mem::take(&mut shop.config.accept.accept_databases);
@@ -127,6 +95,53 @@ for_each_engine! {
         shop.config.accept.accept_databases = accepted;
         shop.rename("checkout", "aside").await;
         shop.assert_refuses("checkout").await;
+    }
+
+    async fn partners_that_were_lost_together_must_both_be_accepted(db: TestDb) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut shop = Stopped::new(dir.path(), &db);
+        shop.sell_to("ana").await;
+        shop.back_up("whole").await;
+
+        let pairs = [["billing", "gateway"], ["inventory", "checkout"]];
+        for lost in &pairs[if thorough::enabled!() { 0 } else { 1 }..] {
+            for service in SERVICES {
+                shop.restore("whole", service).await;
+            }
+            shop.delete(lost[0]).await;
+            shop.delete(lost[1]).await;
+
+            shop.config.accept.accept_databases.clear();
+            let setting = shop.assert_refuses(&lost.join(" and ")).await;
+            let (first_id, second_id) = setting[0].split_once('+').unwrap();
+            for (accepted, missing) in [(first_id, lost[1]), (second_id, lost[0])] {
+                shop.config.accept.accept_databases = vec![accepted.to_owned()];
+                assert_eq!(shop.assert_refuses(missing).await, setting);
+            }
+            shop.config.accept.accept_databases = setting;
+        }
+        shop.sell_to("ben").await;
+        shop.config.accept.accept_databases.clear();
+        shop.sell_to("cleo").await;
+    }
+
+    async fn emptied_tables_are_a_new_database(db: TestDb) {
+        let dir = tempfile::tempdir().unwrap();
+        let shop = Stopped::new(dir.path(), &db);
+        shop.sell_to("ana").await;
+        let empty = async |service, tables: &str| {
+            let tables = tables.split(' ').chain(["database_id", "database_start"]);
+            let sql = String::from_iter(tables.map(|table| format!("delete from {table};")));
+            execute(&shop.config, service, &sql).await.unwrap();
+        };
+
+        empty("checkout", "purchase_of_event purchase fence").await;
+        shop.assert_refuses("checkout").await;
+
+        empty("inventory", "accepted_token refused_token ticket hold_item hold event").await;
+        empty("billing", "refund payment fence").await;
+        empty("gateway", "entry").await;
+        shop.sell_to("ana").await;
     }
 
     async fn an_incomplete_set_of_an_earlier_release_is_refused(db: TestDb) {
@@ -205,9 +220,10 @@ for_each_engine! {
         // If only the new database is left, the operator can accept it.
         shop.kill(("inventory", 1)).await;
         let readiness = wait_unready(&api, ports.front_door, "another database of inventory").await;
-        let new_id = readiness.split_once("ACCEPT_DATABASES=").unwrap().1.split('"').next().unwrap();
-        shop.kill(("checkout", 1)).await;
-        shop.restart_with_variable(("checkout", 1), "ACCEPT_DATABASES", new_id).await;
+        for name in [("gateway", 1), ("billing", 1), ("billing", 2), ("checkout", 1)] {
+            shop.kill(name).await;
+            shop.restart_with_variable(name, "ACCEPT_DATABASES", suggested_setting(&readiness)).await;
+        }
         wait_ready(DEADLINE, &local_url(ports.front_door)).await;
         api.event("gala", 5).await;
         buy(&api, "ben").await;
@@ -221,48 +237,21 @@ async fn every_call_is_checked_and_only_one_of_two_first_callers_is_accepted() {
     let db = testkit::sqlite();
     let (shop, api) = Stopped::new(dir.path(), &db).start().await.unwrap();
     api.event("gala", 5).await;
-    let hold = async |index: usize, id: &str, ids: &str| {
-        let request = api.request_on(api.ports().inventory[index], Method::PUT, &format!("/v1/holds/{id}"));
-        let body = json!({"buyer": id, "items": [{"event_id": "gala", "quantity": 1}]});
-        let request = request.header("database-ids", ids).header("lock-strategy", "atomic");
-        testkit::send(request.json(&body)).await
-    };
+    let hold = |index, id, ids| hold_as(&api, index, id, ids);
 
-    let mismatched = hold(0, "a", "checkout-1,inventory-another").await.problem(503, "database-mismatch");
+    let mismatched =
+        hold(0, "a", "checkout-000000000001,inventory-000000000002").await.problem(503, "database-mismatch");
     assert!(mismatched.headers.contains_key("served-by"));
     let metrics = testkit::send(api.request_on(api.ports().inventory[0], Method::GET, "/metrics")).await.text;
     let counts_503 =
         |line: &str| line.starts_with("http_requests_total{") && line.contains(r#"status="503""#);
     assert!(metrics.lines().any(counts_503), "{metrics}");
 
-    let (first, second) = tokio::join!(hold(0, "b", "checkout-1"), hold(1, "c", "checkout-2"));
+    let (first, second) =
+        tokio::join!(hold(0, "b", "checkout-000000000001"), hold(1, "c", "checkout-000000000002"));
     let (accepted, rejected) = if first.status == 201 { (first, second) } else { (second, first) };
     accepted.is(201);
     rejected.problem(503, "database-mismatch");
     assert_eq!(api.get("/v1/events/gala").await.body["held"], 1);
     shop.stop().await.unwrap();
-}
-
-#[thorough::only]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_running_instance_does_not_sell_from_a_recreated_database() {
-    let Some(db) = testkit::postgres().await else { return };
-    let (server, name) =
-        db.url().rsplit_once('/').map(|(server, name)| (server.to_owned(), name.to_owned())).unwrap();
-    let mut shop = Deployment::start_with(Topology::Balanced, Some(db), &[]).await;
-    let api = shop.api.clone();
-    api.event("gala", 5).await;
-    buy(&api, "ana").await;
-
-    // The second instance recreates the database, to which the first one then reconnects.
-    shop.kill(("checkout", 2)).await;
-    let mut admin = PgConnection::connect(&format!("{server}/postgres")).await.unwrap();
-    let drop = AssertSqlSafe(format!("drop database {name}_checkout with (force)"));
-    sqlx::raw_sql(drop).execute(&mut admin).await.unwrap();
-    shop.restart(("checkout", 2)).await;
-
-    let first = api.ports().checkout[0];
-    let retry = api.request_on(first, Method::POST, "/v1/purchases").header("idempotency-key", "k");
-    testkit::send(retry.json(&cart("ana", "card_ok", &["gala"]))).await.is(503);
-    wait_unready(&api, first, "the database was replaced while this instance was running").await;
 }
