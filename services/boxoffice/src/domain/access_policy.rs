@@ -8,7 +8,7 @@
 //! are called on their own ports. Health, metrics and `/openapi.json` are open, as in every service. So are
 //! the redirects to `/buy`.
 
-use axum::http::{HeaderMap, Method, header};
+use axum::http::{HeaderMap, Method, Version, header};
 use ticketing_types::header::{BREAKPOINTS, CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
@@ -89,15 +89,22 @@ pub(crate) fn allowed_caller(method: &Method, path: &str, headers: &HeaderMap) -
 
 /// Whether a request is addressed to `localhost` or a loopback address, and shows no sign of a proxy.
 ///
-/// The client's IP address cannot decide this, because a tunnel also connects from this machine. A proxy that
-/// rewrites `Host` and adds no header passes, because it looks like an SSH port forward.
-pub(crate) fn is_local(headers: &HeaderMap) -> bool {
+/// The client's IP address cannot decide this, because a tunnel also connects from this machine. By default,
+/// nginx rewrites `Host` and adds no header. But it forwards a browser's `Origin`, and older versions use
+/// HTTP/1.0. A request without any of these signs passes, because it looks like an SSH port forward.
+pub(crate) fn is_local(version: Version, headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     let is_forwarded = headers
         .keys()
         .map(|name| name.as_str())
         .any(|name| matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-"));
-    !is_forwarded && host.is_some_and(|host| is_loopback(&format!("http://{host}")))
+    let is_from_local_page =
+        headers.get_all(header::ORIGIN).iter().all(|origin| origin.to_str().is_ok_and(is_loopback));
+
+    version > Version::HTTP_10
+        && !is_forwarded
+        && is_from_local_page
+        && host.is_some_and(|host| is_loopback(&format!("http://{host}")))
 }
 
 /// Whether the headers ask for no fault, no breakpoints, and no setting that can oversell or charge twice.

@@ -18,7 +18,8 @@ use crate::state::AppState;
 
 const PUBLIC_URL_HINT: &str = "this is for the presenter only. Open the shop at 127.0.0.1, without a tunnel \
     or proxy. To present through one, restart the shop with its URL, as in --public-url \
-    https://talk.example, and use the presenter's link that the shop then prints";
+    https://talk.example, and use the presenter's link that the shop then prints. For an HTTP/1.0 client \
+    such as ab, restart it with PRESENTER_TOKEN, and send that token";
 
 const TOKEN_LOCATION_HINT: &str = "Under Docker Compose, `docker compose exec boxoffice cat \
     /secrets/presenter` prints the token. On Kubernetes, `helm status` shows how to get it. Otherwise it \
@@ -35,7 +36,7 @@ pub(super) async fn authorize(State(token): State<Option<Secret>>, request: Requ
         Some(token) if !is_open && !bearer::shows(headers, &token) => bearer::unauthorized(&format!(
             "this needs the presenter's token (Authorization: Bearer …). {TOKEN_LOCATION_HINT}"
         )),
-        None if !is_open && !is_local(headers) => bearer::unauthorized(PUBLIC_URL_HINT),
+        None if !is_open && !is_local(request.version(), headers) => bearer::unauthorized(PUBLIC_URL_HINT),
         _ => next.run(request).await,
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{HeaderMap, Method, StatusCode};
+use axum::http::{HeaderMap, Method, StatusCode, Version};
 use axum::response::IntoResponse;
 use axum::routing::{any, get, post};
 use axum::{Json, Router};
@@ -266,6 +266,38 @@ async fn without_a_token_only_a_direct_local_request_is_the_presenters() {
         assert_eq!(rejection.status(), 401, "{header:?}");
         assert!(rejection.text().await.expect("a body").contains("--public-url"), "{header:?}");
         assert_eq!(buy("raft", header).await.status(), 200, "a guest may buy: {header:?}");
+    }
+}
+
+/// With only `proxy_pass`, nginx sends `Host: 127.0.0.1:PORT` and no forwarding header.
+#[tokio::test]
+async fn without_a_token_a_request_through_a_default_nginx_is_a_guests() {
+    let checkout = Stub::echo("checkout");
+    let door = FrontDoor::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let buy = async |strategy: &str, version, origin: Option<&str>| {
+        let mut request = door.http.post(door.url("/v1/purchases")).version(version);
+        if let Some(origin) = origin {
+            request = request.header("origin", origin).header("sec-fetch-site", "same-origin");
+        }
+        request.header("lock-strategy", strategy).send().await.expect("a response").status()
+    };
+
+    // Columns: the HTTP version, the page's origin, and the status for an unsafe strategy.
+    let cases = [
+        (Version::HTTP_11, None, 200),
+        (Version::HTTP_11, Some("http://127.0.0.1:8080"), 200),
+        (Version::HTTP_11, Some("http://localhost:9000"), 200),
+        (Version::HTTP_11, Some("https://[::1]"), 200),
+        (Version::HTTP_11, Some("https://talk.example"), 401),
+        (Version::HTTP_11, Some("https://localhost.example"), 401),
+        (Version::HTTP_11, Some("http://192.0.2.7"), 401),
+        (Version::HTTP_11, Some("null"), 401),
+        (Version::HTTP_10, None, 401),
+        (Version::HTTP_10, Some("http://127.0.0.1:8080"), 401),
+    ];
+    for (version, origin, status) in cases {
+        assert_eq!(buy("none", version, origin).await, status, "{version:?}, {origin:?}");
+        assert_eq!(buy("raft", version, origin).await, 200, "anyone may buy: {version:?}, {origin:?}");
     }
 }
 
