@@ -3,14 +3,14 @@
 
 # Keeps only what decides which dependencies are built: manifests, cargo's settings, and empty programs instead of the
 # code. So an edited source file does not change the result of this stage, and Docker reuses the dependencies below.
-# Each empty file has a doc comment, or the compiler would warn about it.
+# Each empty file has a doc comment, or the compiler would warn about it. libs/no-public-cas stays, because sqlx depends on it.
 FROM rust:1.95-slim-trixie AS manifests
 WORKDIR /src
 COPY . .
 RUN find . ! -type d ! -name Cargo.toml ! -name Cargo.lock ! -path './.cargo/*' \
         ! -path '*/src/lib.rs' ! -path '*/src/main.rs' -delete \
  && find . -type d -empty -delete \
- && for lib in $(find . -name lib.rs); do echo '//! Empty.' >"$lib"; done \
+ && for lib in $(find . -name lib.rs ! -path './libs/no-public-cas/*'); do echo '//! Empty.' >"$lib"; done \
  && for main in $(find . -name main.rs); do printf '//! Empty.\nfn main() {}\n' >"$main"; done
 
 FROM rust:1.95-slim-trixie AS build
@@ -25,7 +25,7 @@ RUN [ -n "$PROGRAMS" ] || cargo build --profile "$PROFILE" --locked -p last-tick
 COPY . .
 # Cargo compares file times, and those of the sources are older than the empty programs. Files that the build has generated
 # stay as they are, or their crates would be built again.
-RUN [ -n "$PROGRAMS" ] || { find . -path ./target -prune -o -name '*.rs' -exec touch {} + \
+RUN [ -n "$PROGRAMS" ] || { find . -path ./target -prune -o -name '*.rs' ! -path './libs/no-public-cas/*' -exec touch {} + \
  && cargo build --profile "$PROFILE" --locked -p last-ticket -p lock-node -p lockctl -p loadtest; }
 RUN mkdir /out \
  && for program in last-ticket lock-node lockctl loadtest; do \

@@ -122,6 +122,10 @@ impl Parameters {
                 _ => _ = values.insert(key, value),
             }
         }
+
+        if env_value("PGREQUIRESSL").is_some_and(|value| value.starts_with('1')) {
+            values.entry("sslmode").or_insert_with(|| "require".to_owned());
+        }
         Ok(())
     }
 
@@ -257,7 +261,8 @@ impl Parameters {
 /// Maps libpq's alternative keywords to `sslmode`.
 fn canonical_keyword(key: &str, value: String) -> (&str, String) {
     match (key, value.as_str()) {
-        ("ssl", "true") | ("requiressl", "1") => ("sslmode", "require".to_owned()),
+        ("ssl", "true") => ("sslmode", "require".to_owned()),
+        ("requiressl", flag) if flag.starts_with('1') => ("sslmode", "require".to_owned()),
         ("requiressl", _) => ("sslmode", "prefer".to_owned()),
         _ => (key, value),
     }

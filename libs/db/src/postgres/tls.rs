@@ -11,6 +11,8 @@ use sqlx_postgres::{PgConnectOptions, PgSslMode};
 pub(super) struct Tls<'a> {
     mode: PgSslMode,
     root_cert: Option<String>,
+    /// Whether psql would check the server's certificate against a certificate revocation list (CRL).
+    has_revocation_list: bool,
     client_cert: Option<&'a str>,
     client_key: Option<&'a str>,
 }
@@ -28,8 +30,10 @@ impl<'a> Tls<'a> {
             root_cert != Some("system"),
             "sslrootcert=system is not supported; set it to the CA certificate file"
         );
-        let default_file = home.map(|home| home.join(".postgresql/root.crt")).filter(|file| file.exists());
-        let root_cert = root_cert.or(default_file.as_deref().and_then(Path::to_str)).map(str::to_owned);
+        let default_file = |name| Some(home?.join(".postgresql").join(name)).filter(|file| file.exists());
+        let default_root_cert = default_file("root.crt").map(|file| file.display().to_string());
+        let root_cert = root_cert.map(str::to_owned).or(default_root_cert);
+        let has_revocation_list = default_file("root.crl").is_some();
 
         let mode = match mode.unwrap_or("prefer").parse() {
             // psql skips the verification if the named file is missing. Here a mistyped path is an error.
@@ -37,10 +41,11 @@ impl<'a> Tls<'a> {
             Ok(mode) => mode,
             Err(_) => bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full"),
         };
-        Ok(Self { mode, root_cert, client_cert, client_key })
+        Ok(Self { mode, root_cert, has_revocation_list, client_cert, client_key })
     }
 
-    /// Whether the server's certificate must be signed by a trusted CA.
+    /// Whether the server's certificate must be signed by a CA in the root certificate file. The driver
+    /// trusts no others, because `libs/no-public-cas` replaces its built-in list.
     pub(super) fn checks_certificate(&self) -> bool {
         matches!(self.mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull)
     }
@@ -50,7 +55,8 @@ impl<'a> Tls<'a> {
         matches!(self.mode, PgSslMode::VerifyFull)
     }
 
-    /// Adds these TLS options to `options`. Fails if a file that the mode needs is missing.
+    /// Adds these TLS options to `options`. Fails if a file that the mode needs is missing, or cannot be
+    /// honoured.
     pub(super) fn apply(&self, mut options: PgConnectOptions) -> anyhow::Result<PgConnectOptions> {
         // Unix sockets do not use TLS.
         if options.get_host().starts_with('/') {
@@ -58,6 +64,11 @@ impl<'a> Tls<'a> {
         }
 
         if self.checks_certificate() {
+            ensure!(
+                !self.has_revocation_list,
+                "~/.postgresql/root.crl may revoke the server's certificate, and revocation lists are not \
+                 supported. Check that psql accepts this server, then move that file away"
+            );
             let root_cert = self.root_cert.as_deref().context(
                 "this sslmode verifies the server's certificate; set sslrootcert to the CA certificate file",
             )?;
@@ -91,7 +102,7 @@ impl<'a> Tls<'a> {
 /// Returns advice for a certificate that the driver rejects with this message.
 pub(super) fn remedy(error: &str) -> Option<&'static str> {
     /// A substring of the driver's message, and the advice for it.
-    const REMEDIES: [(&str, &str); 4] = [
+    const REMEDIES: [(&str, &str); 5] = [
         (
             "UnsupportedCertVersion",
             "the server or client certificate is X.509 version 1, but version 3 is required. Sign it again, \
@@ -108,6 +119,10 @@ pub(super) fn remedy(error: &str) -> Option<&'static str> {
             "UnknownIssuer",
             "the CA in sslrootcert, PGSSLROOTCERT or ~/.postgresql/root.crt has not signed the server's \
              certificate. Check the host, and set sslrootcert to this server's CA certificate file",
+        ),
+        (
+            "no root trust anchors",
+            "sslrootcert, PGSSLROOTCERT or ~/.postgresql/root.crt must have a certificate in PEM format",
         ),
         (
             "not valid for name",
@@ -151,5 +166,30 @@ mod tests {
         for mode in ["disable", "allow", "prefer"] {
             assert!(!tls(mode, None).checks_certificate(), "{mode}");
         }
+    }
+
+    #[test]
+    fn a_revocation_list_is_an_error_only_if_the_server_is_verified() {
+        let home = tempfile::tempdir().unwrap();
+        let create = |name| std::fs::write(home.path().join(".postgresql").join(name), "").unwrap();
+        let apply = |mode, host| {
+            let tls = Tls::new(Some(mode), None, None, None, Some(home.path())).unwrap();
+            tls.apply(PgConnectOptions::new_without_pgpass().host(host))
+        };
+        std::fs::create_dir(home.path().join(".postgresql")).unwrap();
+        create("root.crl");
+        apply("require", "db").expect("without a root certificate, psql ignores the list");
+
+        create("root.crt");
+        for mode in ["require", "verify-ca", "verify-full"] {
+            assert!(apply(mode, "db").unwrap_err().to_string().contains("root.crl"), "{mode}");
+            apply(mode, "/tmp").expect("a Unix socket uses no TLS");
+        }
+        for mode in ["disable", "allow", "prefer"] {
+            apply(mode, "db").expect(mode);
+        }
+
+        std::fs::remove_file(home.path().join(".postgresql/root.crl")).unwrap();
+        apply("verify-full", "db").expect("the error's advice works");
     }
 }

@@ -58,6 +58,13 @@ async fn assert_a_root_certificate_is_checked(server: &TestDb, openssl: &Path, d
     let waited = Db::wait_for_server(&format!("{base_url}?sslmode=verify-ca&{wrong_ca}"), DEADLINE).await;
     waited.expect("a refused certificate is no reason to wait");
 
+    // With an empty file, the driver has no CA at all. So it adds no public ones.
+    std::fs::write(dir.join("empty"), "").unwrap();
+    let error =
+        open_error(&format!("{base_url}?sslmode=verify-ca&sslrootcert={}/empty", dir.display())).await;
+    assert!(error.contains("no root trust anchors"), "{error}");
+    assert!(error.contains("PEM format"), "{error}");
+
     // Trust the server's own certificate.
     let admin_url = format!("postgres://postgres@{}", address_of(server));
     let server_certificate = format!("{}/server.crt", query_text(&admin_url, "show data_directory").await);

@@ -69,6 +69,7 @@ const BOTH_REJECT: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?sslmode", "="),
     ("postgres://postgres@{server}/shop?ssl=true", "TLS"),
     ("postgres://postgres@{server}/shop?requiressl=1", "TLS"),
+    ("postgres://postgres@{server}/shop?requiressl=1%20", "TLS"),
     ("postgres://postgres@{server}/shop?sslmode=verify-full&sslrootcert={folder}/missing", "sslrootcert"),
     ("postgres://postgres@{server}/shop?sslmode=require&sslrootcert={folder}/missing", "sslrootcert"),
     ("postgres://postgres@{server}/shop?sslmode=require&sslcert={folder}/missing", "sslcert"),

@@ -1,4 +1,4 @@
-//! A service waits for a PostgreSQL server that is not running yet.
+//! A service waits for a PostgreSQL server that is not running yet, but not after a permanent error.
 
 use std::process::Stdio;
 
@@ -109,5 +109,34 @@ async fn a_rejected_login_or_a_malformed_url_fails_without_a_wait() {
     {
         let error = startup_error(&mut command("gateway", &url)).await;
         assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_revocation_list_in_the_home_folder_fails_before_any_connection() {
+    let home = tempfile::tempdir().unwrap();
+    std::fs::create_dir(home.path().join(".postgresql")).unwrap();
+    for name in ["root.crt", "root.crl"] {
+        std::fs::write(home.path().join(".postgresql").join(name), "").unwrap();
+    }
+
+    let mut command = command("gateway", &format!("postgres://me@127.0.0.1:{}/shop", free_ports(1)[0]));
+    command.env("HOME", home.path()).envs([("PGREQUIRESSL", "1"), ("DATABASE_WAIT_MS", "1")]);
+    let error = startup_error(&mut command).await;
+    assert!(error.contains("root.crl may revoke"), "{error}");
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn pgrequiressl_rejects_a_server_without_tls_unless_sslmode_is_set() {
+    let Some(db) = testkit::own_postgres().await else { return };
+    let error = startup_error(command("gateway", db.url()).env("PGREQUIRESSL", "1")).await;
+    assert!(error.contains("does not support TLS"), "{error}");
+
+    // Columns: the URL's query, PGREQUIRESSL and PGSSLMODE.
+    for (query, require_ssl, mode) in [("", "0", ""), ("", "1", "prefer"), ("?sslmode=disable", "1", "")] {
+        let mut command = command("gateway", &format!("{}{query}", db.url()));
+        let mut child = command.envs([("PGREQUIRESSL", require_ssl), ("PGSSLMODE", mode)]).spawn().unwrap();
+        wait_for_line("ready", child.stdout.as_mut().unwrap()).await;
     }
 }
