@@ -65,6 +65,7 @@ problem_kinds! {
     ActionRefused = (CONFLICT, "action-refused"),
     VoteClosed = (CONFLICT, "vote-closed"),
     RoundRunning = (CONFLICT, "round-running"),
+    RecordsDamaged = (INTERNAL_SERVER_ERROR, "records-damaged"),
     EventOnStage = (SERVICE_UNAVAILABLE, "event-on-stage"),
     TooManyAudits = (SERVICE_UNAVAILABLE, "too-many-audits"),
     InstancesUnavailable = (SERVICE_UNAVAILABLE, "instances-unavailable"),

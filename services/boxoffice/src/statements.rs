@@ -8,6 +8,7 @@ use std::time::Duration;
 use service_kit::Problem;
 use service_kit::peer::CallError;
 use ticketing_types::checkout::CheckoutRecords;
+use ticketing_types::id::shorten_uuids;
 use ticketing_types::inventory::EventView;
 use ticketing_types::{EventId, ProblemKind};
 
@@ -26,17 +27,18 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
     let mut first = FIRST_READ_PURCHASES;
     let statements = loop {
         let call = checkout.get(format!("{}?first={first}", records_path(event_id)));
-        let CheckoutRecords { purchases, conflicts } = fetch(call).await.map_err(to_problem)?;
-        let ids: Vec<_> = purchases.iter().map(|purchase| purchase.id.as_str()).collect();
+        let records: CheckoutRecords = fetch(call).await.map_err(to_problem)?;
+        let ids: Vec<_> = records.purchases.iter().map(|purchase| purchase.id.as_str()).collect();
         let ledger = read_ledger(gateway, &ids).await.map_err(to_problem)?;
-        let statements = Statements::new(&purchases, &ledger.totals);
+        let statements = Statements::new(&records, &ledger).map_err(|conflict| {
+            let detail = format!("a damaged record could hide a charge: {}", shorten_uuids(&conflict));
+            ProblemKind::RecordsDamaged.problem().detail(detail)
+        })?;
 
-        // An unreadable row is reported as a conflict, in place of its purchase.
-        let rows = purchases.len() + conflicts.len();
-        if statements.is_full() || rows < first {
+        if statements.is_full() || ids.len() < first {
             break statements;
         }
-        first = GROWTH_FACTOR * rows;
+        first = GROWTH_FACTOR * ids.len();
     };
 
     // Inventory counts the event's tickets for this call, so make it only if the event may not exist.

@@ -102,6 +102,7 @@ pub(super) async fn show_shop(
         (status = 200, body = Statements, description = "The 100 earliest buyers whose card was charged"),
         (status = 404, description = "`event-not-found`"),
         (status = 422, description = "`audit-too-large`"),
+        (status = 500, description = "`records-damaged`"),
         (status = 503, description = "`too-many-audits`, `instances-unavailable`"),
     )
 )]

@@ -35,10 +35,11 @@ const LISTED: &str = select_row!(
 );
 
 /// Whether the purchase `p` may have a charge. A sale can leave thousands that have none: they never reached
-/// billing, or their card was declined.
+/// billing, or their card was declined. The stored response must confirm that, in case `reason` is damaged.
 macro_rules! may_be_charged {
     () => {
-        "coalesce(p.reason, '') not in ('sold-out', 'limit-reached', 'payment-declined')"
+        "(coalesce(p.reason, '') not in ('sold-out', 'limit-reached', 'payment-declined')
+          or coalesce(p.answer_body, '') not like '%\"/problems/' || p.reason || '\"%')"
     };
 }
 
@@ -127,8 +128,8 @@ pub enum Selection {
     All,
     /// Those that the table `purchase_of_event` lists. In a correct database, these are all.
     Listed,
-    /// The listed purchases of the buyers who made this many oldest purchases. Ignores those that
-    /// were rejected without a charge.
+    /// The purchases of the buyers who made this many oldest purchases. Ignores those that were rejected
+    /// without a charge. Like `All`, it adds any that are not listed.
     OfFirstBuyers(u32),
 }
 
@@ -163,18 +164,22 @@ impl Store {
     pub async fn records(&self, event_id: &EventId, selection: Selection) -> sqlx::Result<CheckoutRecords> {
         let mut decoding = VecDeque::new();
         let mut records = CheckoutRecords { purchases: Vec::new(), conflicts: Vec::new() };
-        let statements: &[&'static str] = match (selection, self.db.engine()) {
-            (Selection::All, Engine::Sqlite) => &[LISTED, UNLISTED_ON_SQLITE],
-            (Selection::All, Engine::Postgres) => &[LISTED, UNLISTED_ON_POSTGRES],
-            (Selection::Listed, _) => &[LISTED],
-            (Selection::OfFirstBuyers(_), _) => &[OF_FIRST_BUYERS],
+        let unlisted = match self.db.engine() {
+            Engine::Sqlite => UNLISTED_ON_SQLITE,
+            Engine::Postgres => UNLISTED_ON_POSTGRES,
+        };
+        // Each statement, and its `$3` if it has one.
+        let statements: &[(&'static str, Option<u32>)] = match selection {
+            Selection::All => &[(LISTED, None), (unlisted, None)],
+            Selection::Listed => &[(LISTED, None)],
+            Selection::OfFirstBuyers(purchases) => &[(OF_FIRST_BUYERS, Some(purchases)), (unlisted, None)],
         };
 
         with_snapshot!(self.db, c => {
-            for &sql in statements {
+            for &(sql, limit) in statements {
                 let mut query = sqlx::query(sql).bind(event_id).bind("\n");
-                if let Selection::OfFirstBuyers(purchases) = selection {
-                    query = query.bind(i64::from(purchases));
+                if let Some(limit) = limit {
+                    query = query.bind(i64::from(limit));
                 }
                 let mut chunks = query.fetch(&mut *c).try_chunks(CHUNK_ROWS);
                 while let Some(rows) = chunks.try_next().await.map_err(|TryChunksError(_, error)| error)? {

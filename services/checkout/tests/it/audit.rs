@@ -23,6 +23,10 @@ async fn execute(store: &Store, sql: &'static str) {
     with_writer!(store.db, c => sqlx::query(sql).execute(c).await.map(drop)).unwrap();
 }
 
+/// Stores each rejected purchase's response, as far as the selection reads it.
+const RESPOND: &str =
+    r#"update purchase set answer_body = '{"type":"/problems/' || reason || '"}' where status = 'rejected'"#;
+
 /// Returns the buyer of each selected purchase of `gala`, sorted.
 async fn buyers(store: &Store, selection: Selection) -> Vec<String> {
     let records = store.records(&EventId::parse("gala").unwrap(), selection).await.unwrap();
@@ -42,10 +46,14 @@ for_each_engine! {
         const REJECT: &str =
             "update purchase set status = 'rejected', reason = 'sold-out' where idempotency_key = 'late'";
         execute(&store, REJECT).await;
+        execute(&store, RESPOND).await;
         insert(&store, "zoe", "ball").await;
         const MOVE: &str = "update purchase_of_event set event_id = 'ball'
             where purchase_id = (select purchase_id from purchase where idempotency_key = 'ball')";
         execute(&store, MOVE).await;
+        const MOVE_CART: &str =
+            r#"update purchase set items = '[{"event_id":"ball","quantity":1}]' where idempotency_key = 'ball'"#;
+        execute(&store, MOVE_CART).await;
 
         assert_eq!(buyers(&store, Selection::OfFirstBuyers(2)).await, ["bob", "zoe", "zoe"]);
         assert_eq!(buyers(&store, Selection::OfFirstBuyers(9)).await, ["ann", "bob", "zoe", "zoe"]);
@@ -59,6 +67,7 @@ for_each_engine! {
         // This one's card was charged, and the authorization was voided.
         insert(&store, "ann", "hold-expired").await;
         execute(&store, "update purchase set status = 'rejected', reason = idempotency_key").await;
+        execute(&store, RESPOND).await;
 
         assert_eq!(buyers(&store, Selection::OfFirstBuyers(1)).await, ["ann"]);
     }

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 
 use serde::Serialize;
-use ticketing_types::checkout::PurchaseRecord;
-use ticketing_types::gateway::{EntryKind, LedgerTotals};
+use ticketing_types::checkout::CheckoutRecords;
+use ticketing_types::gateway::{EntryKind, Ledger, LedgerTotals};
 use ticketing_types::{Buyer, Money, examples};
 use utoipa::ToSchema;
 
@@ -41,12 +41,18 @@ pub(crate) struct Statement {
 }
 
 impl Statements {
-    /// Lists the first charged buyers, in the order of `purchases`.
-    pub(crate) fn new(purchases: &[PurchaseRecord], ledger: &[LedgerTotals]) -> Self {
-        let ledger: HashMap<_, _> = ledger.iter().map(|totals| (totals.reference.as_str(), totals)).collect();
+    /// Lists the first charged buyers, in the order of their purchases. A damaged record could hide a charge,
+    /// so the error describes the first one.
+    pub(crate) fn new(checkout: &CheckoutRecords, ledger: &Ledger) -> Result<Self, String> {
+        if let Some(conflict) = checkout.conflicts.first().or(ledger.conflicts.first()) {
+            return Err(conflict.clone());
+        }
+
+        let ledger: HashMap<_, _> =
+            ledger.totals.iter().map(|totals| (totals.reference.as_str(), totals)).collect();
         let mut buyers = Vec::new();
         let mut payments_by_buyer: HashMap<&Buyer, Vec<&LedgerTotals>> = HashMap::new();
-        for purchase in purchases {
+        for purchase in &checkout.purchases {
             let payments = payments_by_buyer.entry(&purchase.buyer).or_insert_with(|| {
                 buyers.push(&purchase.buyer);
                 Vec::new()
@@ -57,12 +63,12 @@ impl Statements {
         let charged = buyers.into_iter().filter_map(|buyer| Statement::new(buyer, &payments_by_buyer[buyer]));
         let mut statements: Vec<_> = charged.take(LISTED_BUYERS_MAX).collect();
         statements.sort_by(|one, other| one.buyer.cmp(&other.buyer));
-        Self { statements }
+        Ok(Self { statements })
     }
 
-    /// Returns `None` if records are missing: an empty statement would say that nothing was charged.
+    /// Returns `None` if records are missing or damaged, because a statement could then omit a charge.
     pub(crate) fn from_records(records: &Records) -> Option<Self> {
-        Some(Self::new(&records.checkout.as_ref()?.purchases, &records.gateway.as_ref()?.totals))
+        Self::new(records.checkout.as_ref()?, records.gateway.as_ref()?).ok()
     }
 
     /// Whether later buyers would not be listed.

@@ -10,6 +10,7 @@
 //! | [`edits`] | generates the edits of a row |
 //! | [`multi_table`] | edits of several tables at once, and databases that are restored from a backup |
 //! | [`runner`] | applies edits, runs the audit, and reverts them |
+//! | [`statements`] | no edit makes the card statements omit a charge |
 //! | `harmless.txt` | the edits that the audit may pass, each with its reason |
 //! | [`during_sale`] | audits while buyers buy and cancel |
 
@@ -18,6 +19,7 @@ mod edits;
 mod multi_table;
 mod runner;
 mod shop;
+mod statements;
 pub(crate) mod tables;
 
 use std::collections::BTreeSet;
