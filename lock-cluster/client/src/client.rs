@@ -93,9 +93,10 @@ impl LockClient {
         let started_at = Instant::now();
         // Allow a distant cluster three commits: the session, the acquire and the wait's expiry.
         let deadline = || started_at + wait + RESPONSE_GRACE + 3 * self.response_time();
+        let explain = |error| self.shared.explain(error);
         let mut has_replaced_session = false;
         loop {
-            let attempt = Attempt::begin(&self.shared, deadline()).await?;
+            let attempt = Attempt::begin(&self.shared, deadline()).await.map_err(explain)?;
             let session = &attempt.session;
             let acquire_id = attempt.id;
 
@@ -109,7 +110,7 @@ impl LockClient {
                 (Call::Acquire(session.id, acquire), remaining_wait + ACQUIRE_HEDGE_AFTER)
             };
             let CallOutcome { answer, in_doubt, .. } = tokio::select! {
-                outcome = self.shared.transport.call(deadline(), next_request) => outcome?,
+                outcome = self.shared.transport.call(deadline(), next_request) => outcome.map_err(explain)?,
                 () = session.lost() => continue,
             };
 

@@ -164,7 +164,7 @@ pub(crate) async fn run(
     tokio::select! {
         () = session.send_keep_alives(&transport, log.label.as_str()) => {}
         () = session.watch_clock() => {
-            log.record_loss();
+            log.record_loss(transport.slowness_advice(session.read(rules::Session::ttl)));
             return;
         }
         () = closing.cancelled() => {}
@@ -192,8 +192,9 @@ impl SessionLog {
         Self { label, awaits_recovery: AtomicBool::new(false) }
     }
 
-    fn record_loss(&self) {
-        tracing::warn!(service.instance = self.label.as_str(), "lock session lost, with any locks it held");
+    fn record_loss(&self, advice: Option<String>) {
+        let label = self.label.as_str();
+        tracing::warn!(service.instance = label, advice, "lock session lost, with any locks it held");
         self.awaits_recovery.store(true, Ordering::Relaxed);
     }
 

@@ -130,6 +130,16 @@ impl Shared {
         }
     }
 
+    /// Adds the likely cause to a timeout, if the cluster is too slow for the TTL.
+    pub(crate) fn explain(&self, error: LockError) -> LockError {
+        match (error, self.transport.slowness_advice(Duration::from_millis(self.ttl.get()))) {
+            (LockError::Unavailable { detail }, Some(advice)) => {
+                LockError::unavailable(format!("{detail}; {advice}"))
+            }
+            (error, _) => error,
+        }
+    }
+
     /// Returns the error for a session that did not open in time, with the transport's last failure if any.
     fn open_timeout_error(&self) -> LockError {
         let failure = self.transport.last_failure();

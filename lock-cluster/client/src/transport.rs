@@ -116,6 +116,18 @@ impl Transport {
         Duration::from_millis(self.answer_time_ms.load(Ordering::Relaxed))
     }
 
+    /// Returns advice if the leader responds too slowly for this TTL. A session's first keep-alive follows
+    /// its open, and both responses must arrive within one TTL. Otherwise every new session is lost.
+    pub(crate) fn slowness_advice(&self, ttl: Duration) -> Option<String> {
+        let response_time = self.response_time();
+        (2 * response_time >= ttl).then(|| {
+            format!(
+                "the leader's last response took {response_time:?}, which is too slow to renew a session \
+                 with a TTL of {ttl:?}; if that continues, raise the TTL"
+            )
+        })
+    }
+
     /// Returns the most recent retryable error of any call.
     pub(crate) fn last_failure(&self) -> Option<String> {
         self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()

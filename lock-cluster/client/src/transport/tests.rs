@@ -183,6 +183,25 @@ async fn a_session_that_opens_too_late_for_its_callers_serves_the_next_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_a_response_that_takes_half_the_ttl_leads_to_advice() {
+    let (transport, _) = fake_leader(Delays { connect: Duration::ZERO, response: SECOND });
+    assert_eq!(transport.slowness_advice(SECOND), None, "nothing was measured yet");
+
+    let open = lock_api::OpenSession {
+        ttl_ms: TtlMs::new(2_000).unwrap(),
+        label: Default::default(),
+        token_floor: None,
+    };
+    transport
+        .send(NODES[0].into(), Call::Open(SessionId::new(uuid::Uuid::nil()), open))
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(transport.slowness_advice(2 * SECOND).is_some());
+    assert_eq!(transport.slowness_advice(3 * SECOND), None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_acquire_with_zero_wait_succeeds_on_a_distant_cluster() {
     let (transport, _) = fake_leader(Delays { connect: 3 * SECOND / 2, response: 3 * SECOND / 2 });
     drop(client(transport).acquire(&["gate".to_owned()], Duration::ZERO).await.unwrap());

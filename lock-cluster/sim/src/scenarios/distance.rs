@@ -7,10 +7,10 @@ use lock_core::Command;
 use lock_node::Batching;
 use openraft::AsyncRuntime;
 
-use super::{POLL_INTERVAL, start_nodes_at};
+use super::{POLL_INTERVAL, open_session, start_nodes, start_nodes_at};
 use crate::cluster::Member;
 use crate::runtime::{JoinHandle, Scope, SimRt, true_ns};
-use crate::site::{Endpoint, Site};
+use crate::site::{Endpoint, Site, client_endpoint};
 
 const NODES: u64 = 3;
 const NODE_PAIRS: [(Endpoint, Endpoint); 3] = [(1, 2), (1, 3), (2, 3)];
@@ -126,6 +126,30 @@ pub fn unanswered_leader(seed: u64) -> Option<Duration> {
             SimRt::sleep(POLL_INTERVAL).await;
         }
         Some(world.elapsed() - crashed_at)
+    })
+}
+
+/// Partitions the leader, and then gives the other nodes each of these round trips in turn. At each, three
+/// clients open a session, one after the other. Returns how many of them stayed alive for three TTLs.
+pub fn surviving_sessions<const N: usize>(seed: u64, ttl: Duration, round_trips_ms: [u64; N]) -> [u32; N] {
+    SimRt::with_seed(seed).block_on(async {
+        let (world, leader) = start_nodes(seed, NODES).await;
+        let others: Vec<_> = world.node_ids().filter(|id| *id != leader.id()).collect();
+        world.network.partition(&[leader.id()], &others);
+
+        let mut clients = (1..).map(client_endpoint);
+        let mut survivors = [0; N];
+        for (round_trip_ms, survivors) in round_trips_ms.into_iter().zip(&mut survivors) {
+            world.network.set_round_trip(others[0], others[1], Duration::from_millis(round_trip_ms));
+            // Let an election finish.
+            SimRt::sleep(IDLE_TIME).await;
+            for client in clients.by_ref().take(3) {
+                let session = open_session(&world, client, ttl).await;
+                let _ = SimRt::timeout(3 * ttl, session.clone().keep_alive()).await;
+                *survivors += u32::from(session.is_relied_on());
+            }
+        }
+        survivors
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lock_sim::scenarios::{Distance, Loss, distance};
+use lock_sim::scenarios::{Distance, Loss, distance, surviving_sessions};
 
 /// No added flush latency on any of the three members.
 const FAST_DISKS: [u64; 3] = [0; 3];
@@ -87,4 +87,14 @@ fn a_leader_that_sends_but_receives_nothing_is_replaced() {
 #[test]
 fn a_leader_whose_answers_are_all_too_late_is_replaced() {
     assert_fails_over(NEAR, FAST_DISKS, Loss::Far(Duration::from_millis(1_020)), 6_000);
+}
+
+/// A session's open and its first keep-alive need one commit each, within one TTL.
+#[test]
+fn sessions_are_lost_only_while_a_commit_takes_half_the_ttl() {
+    let last_seed = if thorough::enabled!() { 10 } else { 1 };
+    for seed in 1..=last_seed {
+        let survivors = surviving_sessions(seed, Duration::from_secs(1), [400, 500, 400]);
+        assert_eq!(survivors, [3, 0, 3], "seed {seed}");
+    }
 }

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use lock_client::LockClient;
+use lock_client::{ClientConfig, LockClient};
 use testkit::{DEADLINE, eventually};
 
 use super::Cluster;
@@ -69,6 +69,32 @@ async fn members_300_ms_apart_grant_locks_and_replace_their_leader() {
 async fn raising_max_round_trip_makes_a_slower_network_work() {
     let environment = |_| vec![("LOCK_NODE_MAX_ROUND_TRIP".to_owned(), "1100ms".to_owned())];
     assert_grants_and_fails_over(Cluster::start_with(environment).await, 1_100).await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_cluster_that_is_too_slow_for_the_ttl_is_named_as_the_cause() {
+    let cluster = Cluster::start().await;
+    for at in 0..3 {
+        cluster.arm(at, "raft.round-trip", "delay=300ms").await;
+    }
+    for at in 0..3 {
+        cluster.until_round_trips_reach(at, 300.0).await;
+    }
+    let connect = async |ttl| LockClient::connect(ClientConfig { ttl, ..cluster.client_config() }).await;
+    let gate = ["gate".to_owned()];
+
+    // The open and the first keep-alive take 600 ms together. During an election, no open succeeds, and the
+    // error cannot give the time yet.
+    let hasty = connect(Duration::from_millis(500)).await.unwrap();
+    eventually(DEADLINE, "the advice to raise the TTL", async || {
+        let error = hasty.acquire(&gate, Duration::ZERO).await.unwrap_err();
+        error.to_string().contains("a TTL of 500ms; if that continues, raise the TTL").then_some(())
+    })
+    .await;
+
+    // The advice works.
+    drop(connect(TTL).await.unwrap().acquire(&gate, WAIT_MAX).await.unwrap());
 }
 
 #[thorough::only]
