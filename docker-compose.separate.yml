@@ -15,7 +15,7 @@ services:
   inventory-1:
     command: last-ticket inventory
     networks: !override [default]
-    ports: !override []
+    ports: !override [] # those of docker-compose.locks.yml
     volumes: !override ["secrets:/secrets:ro"]
   billing-1:
     command: last-ticket billing

@@ -1,6 +1,6 @@
 # Runs Last Ticket on PostgreSQL, with one container per service instance. inventory-1, billing-1 and checkout-1 each embed a
 # lock cluster member; docker-compose.separate.yml runs the members in their own containers. The front door (web page and API)
-# and the members publish their ports on 127.0.0.1.
+# publishes its port on 127.0.0.1; docker-compose.locks.yml also publishes the members' ports.
 #
 #   docker compose up                            start the shop and print the presenter's link
 #   PHONES_IP=192.168.1.23 docker compose up     let phones connect; use this machine's LAN address
@@ -124,7 +124,6 @@ services:
     environment:
       <<: *lock-environment
       LOCK_NODE_ID: 1
-    ports: ["127.0.0.1:${LOCK_1_PORT:-8501}:8501"]
     volumes:
       - lock-1:/data
       - secrets:/secrets:ro
@@ -136,7 +135,6 @@ services:
     environment:
       <<: *lock-environment
       LOCK_NODE_ID: 2
-    ports: ["127.0.0.1:${LOCK_2_PORT:-8502}:8501"]
     volumes:
       - lock-2:/data
       - secrets:/secrets:ro
@@ -145,7 +143,6 @@ services:
     environment:
       <<: *lock-environment
       LOCK_NODE_ID: 3
-    ports: ["127.0.0.1:${LOCK_3_PORT:-8503}:8501"]
     volumes:
       - lock-3:/data
       - secrets:/secrets:ro
@@ -187,7 +184,6 @@ services:
     networks:
       default:
         aliases: [lock-1]
-    ports: ["127.0.0.1:${LOCK_1_PORT:-8501}:8501"]
     volumes:
       - lock-1:/data
       - secrets:/secrets:ro
@@ -217,7 +213,6 @@ services:
     networks:
       default:
         aliases: [lock-2]
-    ports: ["127.0.0.1:${LOCK_2_PORT:-8502}:8501"]
     volumes:
       - lock-2:/data
       - secrets:/secrets:ro
@@ -245,7 +240,6 @@ services:
     networks:
       default:
         aliases: [lock-3]
-    ports: ["127.0.0.1:${LOCK_3_PORT:-8503}:8501"]
     volumes:
       - lock-3:/data
       - secrets:/secrets:ro
