@@ -1,6 +1,6 @@
 # docs/kubernetes.md has examples.
 
-# The image of the repository's Dockerfile. Stop the shop before you change it: docs/kubernetes.md#back-up-upgrade-and-restore
+# The image of the repository's Dockerfile. To change it, see docs/kubernetes.md#back-up-upgrade-and-restore
 image: last-ticket:local
 
 # Pods of each service, from 1 to 10. Without a number, a new shop gets 2, and an upgrade keeps what `kubectl scale` has set.

@@ -38,3 +38,19 @@
 {{- if and (not $secret) (not .Values.existingSecret) (not .Values.postgres.url) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "data-postgres-1") }}
   {{- fail "The volume data-postgres-1 exists, but the Secret last-ticket with its password is gone. Restore the Secret, name yours in existingSecret, or use another namespace." }}
 {{- end }}
+
+{{- /* A rolling update would run two versions on one database. A tag can get a new image, so the chart's version counts too. */}}
+{{- $wanted := printf "%s (chart %s)" .Values.image .Chart.AppVersion }}
+{{- range $name, $kind := dict "inventory" "StatefulSet" "billing" "StatefulSet" "checkout" "StatefulSet" "gateway" "Deployment" "front-door" "Deployment" }}
+  {{- $workload := lookup "apps/v1" $kind $.Release.Namespace $name }}
+  {{- $labels := dig "metadata" "labels" dict $workload }}
+  {{- if eq (get $labels "app.kubernetes.io/name") "last-ticket" }}
+    {{- range $workload.spec.template.spec.containers }}
+      {{- $deployed := printf "%s (chart %s)" .image (get $labels "app.kubernetes.io/version") }}
+      {{- if and (eq .name $name) (ne $deployed $wanted) }}
+        {{- $stop := "kubectl delete statefulset/{inventory,billing,checkout} deployment/{gateway,front-door} --cascade=foreground --ignore-not-found" }}
+        {{- fail (printf "%s is deployed with %s, and a rolling update to %s would mix two versions. Stop the shop, which keeps its data, then back it up and retry. To stop it: %s -n %s" $name $deployed $wanted $stop $.Release.Namespace) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
