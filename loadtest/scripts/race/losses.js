@@ -24,7 +24,7 @@ import { oneLine } from './text.js';
 const USE_PROXY = `Set the shop's payment URL to ${PAYMENT_PROXY_URL}, in every instance.`;
 
 /**
- * Returns the calls of the first purchase, which may go on after its response.
+ * Returns the calls of the first purchase, which may continue after its response.
  * @param {Shop} shop @param {Start} start
  */
 export function callsOfFirstPurchase(shop, start) {

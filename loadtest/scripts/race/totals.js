@@ -129,7 +129,7 @@ function purchasesIn(answers) {
 }
 
 /**
- * Counts the buyers who lost a payment reply and got no ticket, but whose seat nobody else got. The shop may
+ * Counts the buyers who lost a payment reply and got no ticket, but whose seat stayed held. The shop may
  * be holding it until it learns the payment's outcome.
  * @param {Reading[]} readings
  */

@@ -224,7 +224,8 @@ function aboutRateLimit(buyers) {
 /** @param {number} purchases */
 function aboutUndecided(purchases) {
   return (
-    `After a lost payment reply, ${amount(purchases, 'purchase')} got no ticket, and nobody else got the seat. ` +
-    `If the shop reconciles such payments later, count the tickets, and raise ${setting('COUNT_WAIT')}.`
+    `After a lost payment reply, ${amount(purchases, 'purchase')} got no ticket, and no other buyer got ` +
+    'the seat. If the shop reconciles such payments later, count the tickets, and raise ' +
+    `${setting('COUNT_WAIT')}.`
   );
 }

@@ -75,7 +75,10 @@ impl MultiProcessShop {
         shop.front_door_url = shop
             .serve(&format!("boxoffice {services} --gateway-url {gateway} --lock-urls {}", clusters[0]))
             .await;
-        testkit::wait_ready(DEADLINE, &shop.front_door_url).await;
+        // A payment proxy starts later, and the shop is not ready without it.
+        if payment_url.is_none() {
+            testkit::wait_ready(DEADLINE, &shop.front_door_url).await;
+        }
         shop.gateway_url = gateway;
         shop
     }

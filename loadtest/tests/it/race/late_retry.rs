@@ -1,4 +1,4 @@
-//! After the sell-out, an early buyer of `loadtest race` retries, and must not be told "sold out".
+//! After the sell-out, an early buyer of `loadtest race` retries, and must not get "sold out".
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

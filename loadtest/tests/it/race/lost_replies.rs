@@ -94,7 +94,7 @@ async fn each_way_to_handle_a_lost_reply_gets_its_verdict() {
         (with(Handling::NoKey), "", exit::VIOLATION, NO_KEY),
         (with(Handling::GivesUp(402)), "", exit::VIOLATION, GAVE_UP),
         (Spec { stub: Stub::IgnoresKeys, ..RIGHT }, "", exit::UNKNOWN, STUB_IGNORES_KEYS),
-        (with(Handling::ReconcilesLater), "", exit::UNKNOWN, "nobody else got the seat"),
+        (with(Handling::ReconcilesLater), "", exit::UNKNOWN, "no other buyer got the seat"),
         (Spec { flow: Flow::Direct, ..RIGHT }, "", exit::UNKNOWN, "payment URL to http://127.0.0.1:"),
     ])
     .await;

@@ -141,6 +141,7 @@ impl Shop {
                 post(async |shop, headers, body| handle_purchase(shop, Path(0), headers, body).await),
             )
             .route("/tickets", read(|records| records.paid.len().to_string()))
+            .route("/health", get(async || ()))
             .route("/reset", post(handle_reset));
         let stub_routes = axum::Router::new()
             .route("/charges", read(|records| format!(r#"{{"kept": {}}}"#, records.charges.len())))
