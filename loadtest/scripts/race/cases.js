@@ -78,7 +78,13 @@ function aboutLostReplies({ money, losses, lossDoubt, moneyDoubt }) {
     return unknown('a lost payment reply causes an extra charge', lossDoubt ?? moneyDoubt);
   }
   const calls = new Set(losses.map(({ call }) => call));
-  return { result: 'pass', line: `A lost payment reply causes no extra charge (${[...calls].join(', ')}).` };
+  const limit = losses.some(({ hasPersisted }) => hasPersisted)
+    ? '\nThe shop retried until it got a reply, so a call that keeps failing was not tested.'
+    : '';
+  return {
+    result: 'pass',
+    line: `A lost payment reply causes no extra charge (${[...calls].join(', ')}).${limit}`,
+  };
 }
 
 /** @param {Verdict} verdict @param {Shop} shop @returns {Finding} */

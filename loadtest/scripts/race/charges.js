@@ -52,7 +52,10 @@ export function judgeCharges(count, { least, most }, losses) {
 function causeOf({ call, charges, hasTicket, retry }) {
   const lost = `The reply to ${call} was lost, and the shop`;
   if (charges === 1 && !hasTicket) {
-    return `${lost} gave up: it took a lost reply for a failed payment, but the card was charged.`;
+    return (
+      `${lost} gave up: it took a lost reply for a failed payment, but the card was charged. ` +
+      `If a refund takes more than ${LONG_WAIT_S} seconds, raise ${setting('COUNT_WAIT')}.`
+    );
   }
   if (charges < 2 || retry === 'ignored key') return undefined;
   if (retry === 'another key') return `${lost} retried with another Idempotency-Key header.`;

@@ -2,13 +2,13 @@
 // card may then be charged, and the shop does not know. The charge count at the end of the run shows how the
 // shop handled that. The notes from here only name the cause.
 import { sleep } from 'k6';
-import { isSuccess } from './answer.js';
+import { isLost, isSuccess } from './answer.js';
 import { newBuyer, prepare, send, withRetries } from './buyer.js';
 import { CHARGES, LONG_WAIT_S, TICKETS, readCount, stableCount } from './count.js';
 import { countSecondTickets, untilAccepted } from './early.js';
 import { note } from './notes.js';
-import { readCalls, recordCalls, reportResponse } from './proxy.js';
-import { CALLS_MAX, COUNT_WAIT_S, PAYMENT_PROXY_URL, SEATS, TWICE, setting } from './settings.js';
+import { endLoss, readCalls, recordCalls } from './proxy.js';
+import { CALLS_MAX, COUNT_WAIT_S, IS_QUEUED, PAYMENT_PROXY_URL, SEATS, TWICE, setting } from './settings.js';
 import { oneLine } from './text.js';
 
 /**
@@ -18,6 +18,8 @@ import { oneLine } from './text.js';
  * @property {string} call
  * @property {number} charges how far the charge count rose meanwhile
  * @property {boolean} hasTicket
+ * @property {boolean} hasPersisted whether the shop repeated the call until it got a reply, without an error
+ *   for the buyer
  * @property {'another key' | 'no key' | 'ignored key'} [retry] why a retry may have charged again
  */
 
@@ -46,6 +48,14 @@ export function callsOfFirstPurchase(shop, start) {
   return calls;
 }
 
+/** Names the call that may explain why the first purchase failed. */
+export function noteFailedCall() {
+  const call = readCalls().at(-1);
+  if (call?.status && !call.isSuccess) {
+    note({ lossDoubt: `The shop's payment call ${oneLine(call.name, 80)} got status ${call.status}.` });
+  }
+}
+
 /** @param {Shop} shop @param {Start} start @param {Call[]} calls those of the first purchase */
 export function loseReplies(shop, start, calls) {
   // A shop that sells a repeat again has failed already, and would do so on each retry.
@@ -55,14 +65,19 @@ export function loseReplies(shop, start, calls) {
   try {
     for (const [at, { route }] of calls.slice(0, CALLS_MAX).entries()) {
       const skip = calls.slice(0, at).filter((earlier) => earlier.route === route).length;
-      const { hasTicket, seen } = buyWithLoss(shop, start, { route, skip }, charges);
+      const { hasTicket, hasError, isDecided } = buyWithLoss(shop, start, { route, skip }, charges);
       const after = awaitCharges(shop, charges + Number(hasTicket));
-      const lost = seen.find(({ isLost }) => isLost);
+      // After the count, so that each of its charges has a call.
+      const seen = readCalls();
+      const lost = seen.find((call) => call.isLost);
       const isUsual =
         seen.length > 0 && seen.every((call) => calls.some((usual) => usual.route === call.route));
       if (lost) {
         const retry = retryOf(lost, seen, isUsual && after - charges > 1);
-        note({ loss: { call: oneLine(lost.name, 80), charges: after - charges, hasTicket, retry } });
+        const name = oneLine(lost.name, 80);
+        const hasPersisted = !hasError && seen.some((call) => call.request === lost.request && !call.isLost);
+        note({ loss: { call: name, charges: after - charges, hasTicket, hasPersisted, retry } });
+        if (isOpen(seen, isDecided)) note({ lossDoubt: aboutOpenPayment(name) });
         start.hasSecondCharge ||= after - charges > 1;
       } else if (!hasTicket || !isUsual) {
         // Otherwise the purchase only omitted a call of the first one, such as the request for an access
@@ -84,6 +99,7 @@ export function loseReplies(shop, start, calls) {
 function buyWithLoss(shop, start, target, chargesBefore) {
   /** @type {Call[]} */
   let seen = [];
+  let isDecided = false;
   const answers = untilAccepted(
     start,
     newBuyer(TWICE + ++start.crowd, SEATS - start.buyers++),
@@ -92,16 +108,18 @@ function buyWithLoss(shop, start, target, chargesBefore) {
       const prepared = prepare(shop, buyer);
       /** @type {typeof prepared.read} */
       const read = (res, step) => {
-        reportResponse();
-        return prepared.read(res, step);
+        const followsLoss = endLoss();
+        const answer = prepared.read(res, step);
+        isDecided = followsLoss && !IS_QUEUED && answer.status !== 202 && !isLost(answer);
+        return answer;
       };
       const purchase = { ...prepared, read };
       const own = withRetries(send([purchase], 'lossy'), purchase, start.hasKeys);
-      seen = awaitReaction(shop, chargesBefore);
+      seen = awaitReaction(shop, chargesBefore, isDecided);
       return own;
     },
     // After a lost reply, a 402 may also mean that the shop gave up. Only the stub's reply shows a decline.
-    () => !seen.some(({ isLost }) => isLost) && seen.some((call) => !call.isSuccess),
+    () => !seen.some((call) => call.isLost) && seen.some((call) => !call.isSuccess),
   );
   start.answers.push(...answers);
 
@@ -112,20 +130,37 @@ function buyWithLoss(shop, start, target, chargesBefore) {
     start.taken = stableCount(shop, TICKETS, expected, expected) - start.countBefore;
     if (start.taken > start.buyers) countSecondTickets(shop, start, start.buyers);
   } else if (answers.some(isSuccess)) start.taken++;
-  return { hasTicket: start.taken > takenBefore, seen };
+  return { hasTicket: start.taken > takenBefore, hasError: !answers.every(isSuccess), isDecided };
+}
+
+/**
+ * Whether the shop has yet to react to the lost reply, so that its reaction may come after the run.
+ * @param {Call[]} calls
+ * @param {boolean} isDecided whether it has given the buyer a final response since the loss
+ */
+function isOpen(calls, isDecided) {
+  return !isDecided && Boolean(calls.at(-1)?.isLost);
+}
+
+/** @param {string} call */
+function aboutOpenPayment(call) {
+  return (
+    `The reply to ${call} was lost, and the shop made no further call within ${LONG_WAIT_S} seconds. ` +
+    `A later retry could charge again. To wait for it, raise ${setting('COUNT_WAIT')}.`
+  );
 }
 
 /**
  * Returns the calls once the shop has retried the lost one, or has been silent for a while. A shop that pays
  * in the background may not even have made that call yet.
- * @param {Shop} shop @param {number} chargesBefore
+ * @param {Shop} shop @param {number} chargesBefore @param {boolean} isDecided
  */
-function awaitReaction(shop, chargesBefore) {
+function awaitReaction(shop, chargesBefore, isDecided) {
   let known = 0;
   let activeAt = Date.now();
   for (;;) {
     const calls = readCalls();
-    const at = calls.findIndex(({ isLost }) => isLost);
+    const at = calls.findIndex((call) => call.isLost);
     const isRetry = (/** @type {Call} */ call) =>
       call.route === calls[at].route && call.reply && !call.isLost;
     if (at >= 0 && calls.slice(at).some(isRetry)) return calls;
@@ -135,7 +170,10 @@ function awaitReaction(shop, chargesBefore) {
     known = calls.length;
     const isPaying =
       at < 0 && calls.every((call) => call.isSuccess) && readCount(shop, CHARGES) <= chargesBefore;
-    if (Date.now() - activeAt >= 1000 * (isPaying ? LONG_WAIT_S : COUNT_WAIT_S)) return calls;
+    const silenceS = (Date.now() - activeAt) / 1000;
+    if (silenceS >= (isPaying || isOpen(calls, isDecided) ? LONG_WAIT_S : COUNT_WAIT_S)) return calls;
+    // Losing each repeat of a shop that backs off would take minutes.
+    if (silenceS >= COUNT_WAIT_S) endLoss();
     sleep(0.05);
   }
 }

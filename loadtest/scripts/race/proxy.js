@@ -10,6 +10,7 @@ import { PAYMENT_PROXY_CONTROL_URL as URL } from './settings.js';
  * @property {string | null} key its Idempotency-Key header
  * @property {string} request equal for a repeat, which has the same method, URL, body and key
  * @property {string | null} reply the stub's status and body; null while the call is in flight
+ * @property {number | null} status
  * @property {boolean} isSuccess
  * @property {boolean} isLost whether the proxy dropped the reply
  * @typedef {{route: string, skip: number}} Target the successful call with this route after `skip` others
@@ -25,9 +26,9 @@ export function readCalls() {
   return JSON.parse(control('GET'));
 }
 
-/** Tells the proxy that the buyer has a response, so that it loses no more repeats. */
-export function reportResponse() {
-  control('POST');
+/** If the shop has already noticed a lost reply, the proxy loses no more repeats, and this returns true. */
+export function endLoss() {
+  return control('POST') === 'true';
 }
 
 /** @param {string} method @param {string | null} body */

@@ -6,7 +6,7 @@ import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
 import { CHARGES, TICKETS, readCount, stableCount } from './count.js';
 import { HAS_LONE_PURCHASE, HIGHEST_BUYER, lateBuyer, leaveLastSeats, likelySeats } from './crowd.js';
 import { buyFirst, repeatPurchases } from './early.js';
-import { callsOfFirstPurchase, loseReplies } from './losses.js';
+import { callsOfFirstPurchase, loseReplies, noteFailedCall } from './losses.js';
 import { note } from './notes.js';
 import { shopOf } from './plan.js';
 import { report } from './report.js';
@@ -106,7 +106,10 @@ function begin(shop) {
     if (ROUND > 0) repeatPurchases(shop, start);
   });
   start.hasFailed = start.buyers > 0 && !start.answers.some(isSuccess);
-  if (start.hasFailed) return start;
+  if (start.hasFailed) {
+    if (LOSES_REPLIES) attempt(noteFailedCall);
+    return start;
+  }
   start.taken = buyersOf(start.answers.filter(isSuccess)) + start.secondTickets;
 
   // 3. Single buyers lose a payment reply: see losses.js.

@@ -1,5 +1,7 @@
 //! With `--payment-proxy`, `loadtest race` loses payment replies, and the charge count decides the verdict.
 
+use std::time::Duration;
+
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -14,6 +16,7 @@ const PASSED: &str = "A lost payment reply causes no extra charge";
 const ANOTHER_KEY: &str = "retried with another Idempotency-Key header";
 const NO_KEY: &str = "retried without an Idempotency-Key header";
 const GAVE_UP: &str = "it took a lost reply for a failed payment";
+const LAST_RETRY: &str = "a call that keeps failing was not tested";
 const STUB_IGNORES_KEYS: &str = "The stub ignores idempotency keys";
 
 /// Runs `loadtest race` with the proxy, and checks its claims against the records. In `flags`, `SHOP` stands
@@ -33,6 +36,7 @@ async fn race(spec: Spec, flags: &str) -> (i32, String) {
     for (claim, is_true) in [
         ("Overcharged:", is_overcharged),
         (PASSED, !is_overcharged && is_right(spec)),
+        (LAST_RETRY, is_late || spec.library_retries > 5),
         (ANOTHER_KEY, matches!(spec.handling, Handling::FreshKey | Handling::LeaksSeat)),
         (NO_KEY, spec.handling == Handling::NoKey),
         (GAVE_UP, matches!(spec.handling, Handling::GivesUp(_))),
@@ -90,6 +94,7 @@ async fn each_way_to_handle_a_lost_reply_gets_its_verdict() {
             exit::VIOLATION,
             &format!("/v1/charges was lost, and the shop {ANOTHER_KEY}"),
         ),
+        (Spec { library_retries: 6, ..RIGHT }, "", exit::OK, LAST_RETRY),
         (captures, "", exit::VIOLATION, "/capture was lost"),
         (with(Handling::NoKey), "", exit::VIOLATION, NO_KEY),
         (with(Handling::GivesUp(402)), "", exit::VIOLATION, GAVE_UP),
@@ -132,6 +137,7 @@ async fn a_generated_shop_that_loses_replies_gets_a_true_verdict() {
             flow: *flows.choose(rng).unwrap(),
             handling: *handlings.choose(rng).unwrap(),
             library_retries: *[0, 1, 2].choose(rng).unwrap(),
+            backoff: Duration::ZERO,
             stub: *stubs.choose_weighted(rng, |&stub| if stub == Stub::IgnoresKeys { 1 } else { 3 }).unwrap(),
         };
 
@@ -157,6 +163,33 @@ async fn calls_after_the_response_lose_their_replies_too() {
         (queue(Handling::GivesUp(402)), COUNT, exit::VIOLATION, GAVE_UP),
     ])
     .await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_pass_needs_the_retry_of_a_shop_that_backs_off() {
+    let slow =
+        |flow, handling, seconds| Spec { flow, backoff: Duration::from_secs(seconds), ..with(handling) };
+    let (captures, queue) = (Flow::CaptureAfterResponse, Flow::ChargeAfterResponse);
+    assert_cases(&[
+        (slow(captures, Handling::Resumes, 3), "", exit::OK, PASSED),
+        (slow(captures, Handling::FreshKey, 3), "", exit::VIOLATION, ANOTHER_KEY),
+        (slow(queue, Handling::FreshKey, 3), COUNT, exit::VIOLATION, ANOTHER_KEY),
+        (slow(captures, Handling::FreshKey, 3600), "", exit::UNKNOWN, "made no further call"),
+        (slow(queue, Handling::FreshKey, 3600), "", exit::UNKNOWN, "made no further call"),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn a_payment_call_that_fails_the_first_purchase_is_named() {
+    let shop = Shop::start(RIGHT).await;
+    // The shop itself has no payment routes.
+    let args =
+        format!("race {} --count-wait 0 --payment-proxy {}={}", shop.flags(), shop.proxy_port, shop.origin);
+    let (status, output) = loadtest(&args, "/".as_ref()).await;
+    assert_eq!(status, Some(exit::UNKNOWN), "{output}");
+    assert!(has_phrase(&output, "payment call POST /v1/charges got status 404"), "{output}");
 }
 
 #[thorough::only]

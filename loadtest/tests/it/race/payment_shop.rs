@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
@@ -64,6 +65,8 @@ pub(super) struct Spec {
     pub(super) handling: Handling,
     /// How often its payment library repeats a call by itself.
     pub(super) library_retries: usize,
+    /// How long its background work waits before a retry.
+    pub(super) backoff: Duration,
     pub(super) stub: Stub,
 }
 
@@ -72,6 +75,7 @@ pub(super) const RIGHT: Spec = Spec {
     flow: Flow::Charge,
     handling: Handling::Resumes,
     library_retries: 2,
+    backoff: Duration::ZERO,
     stub: Stub::HonoursKeys,
 };
 
@@ -212,12 +216,14 @@ impl Shop {
         if self.spec.flow == Flow::AuthorizeAndCapture {
             capture().await?;
         } else {
+            let backoff = self.spec.backoff;
             // Stop trying when the run has ended.
             tokio::spawn(async move {
                 for _ in 0..10 {
                     if capture().await.is_some() {
                         break;
                     }
+                    tokio::time::sleep(backoff).await;
                 }
             });
         }
@@ -284,6 +290,7 @@ async fn handle_purchase(
         tokio::spawn(async move {
             for _ in 0..10 {
                 shop.finish(&key, &order).await;
+                tokio::time::sleep(shop.spec.backoff).await;
             }
         });
         202

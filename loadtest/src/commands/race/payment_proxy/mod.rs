@@ -86,7 +86,7 @@ impl PaymentProxy {
         };
         let handlers = axum::routing::put(start_record)
             .get(async move || Json(reader.record().lock().calls.clone()))
-            .post(async move || notifier.record().lock().shop_responded());
+            .post(async move || Json(notifier.record().lock().end_loss()));
         let control = ScriptServer::start(handlers).await?;
 
         let mut task = JoinSet::new();

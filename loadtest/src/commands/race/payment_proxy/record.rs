@@ -18,6 +18,8 @@ const CALLS_MAX: usize = 100;
 pub(super) struct Record {
     pub(super) calls: Vec<Call>,
     loss: Loss,
+    /// Whether the shop can know that a reply is lost.
+    has_closed: bool,
     /// Has a random key, so that the hashes reveal nothing about the requests.
     hasher: RandomState,
 }
@@ -40,6 +42,7 @@ pub(super) struct Call {
     key: Option<String>,
     request: String,
     reply: Option<String>,
+    status: Option<u16>,
     is_success: bool,
     is_lost: bool,
 }
@@ -60,7 +63,6 @@ enum Loss {
     Repeats {
         request: String,
         left: u32,
-        has_closed: bool,
     },
 }
 
@@ -86,6 +88,7 @@ impl Record {
             key: key.map(|key| self.hash(key)),
             request,
             reply: None,
+            status: None,
             is_success: false,
             is_lost: false,
         });
@@ -96,6 +99,7 @@ impl Record {
         let hash = self.hash((reply.status(), reply.body()));
         let call = &mut self.calls[index];
         call.reply = Some(hash);
+        call.status = Some(reply.status().as_u16());
         call.is_success = reply.status().as_u16() < 400;
 
         match &mut self.loss {
@@ -106,27 +110,25 @@ impl Record {
                     return Delivery::Deliver;
                 }
                 let request = call.request.clone();
-                self.loss = Loss::Repeats { request, left: REPEATS_LOST_MAX, has_closed: false };
+                self.loss = Loss::Repeats { request, left: REPEATS_LOST_MAX };
             }
-            Loss::Repeats { request, left: left @ 1.., .. } if *request == call.request => *left -= 1,
+            Loss::Repeats { request, left: left @ 1.. } if *request == call.request => *left -= 1,
             _ => return Delivery::Deliver,
         }
         call.is_lost = true;
         Delivery::Lose
     }
 
-    /// From now on, the shop can know that a reply is lost.
     pub(super) fn connection_closed(&mut self) {
-        if let Loss::Repeats { has_closed, .. } = &mut self.loss {
-            *has_closed = true;
-        }
+        self.has_closed = true;
     }
 
-    /// The shop has responded to the buyer. If that follows the loss, its error handling has run.
-    pub(super) fn shop_responded(&mut self) {
-        if matches!(self.loss, Loss::Repeats { has_closed: true, .. }) {
+    /// Delivers all further replies, if the shop has already noticed a lost one. Returns whether it has.
+    pub(super) fn end_loss(&mut self) -> bool {
+        if self.has_closed {
             self.loss = Loss::None;
         }
+        self.has_closed
     }
 
     fn hash(&self, value: impl Hash) -> String {
@@ -155,7 +157,7 @@ mod tests {
         let mut lost = Vec::new();
         for (position, step) in ["/pay/7 first x"].into_iter().chain(script.split(", ")).enumerate() {
             let [path, key, body, ref status @ ..] = step.split(' ').collect::<Vec<_>>()[..] else {
-                record.shop_responded();
+                record.end_loss();
                 continue;
             };
             let request = Request::post(path).header("idempotency-key", key).body(()).expect("a request");
@@ -187,9 +189,9 @@ mod tests {
 
     #[test]
     fn a_response_before_the_connection_closes_is_no_reaction_to_the_loss() {
-        let loss = Loss::Repeats { request: String::new(), left: 5, has_closed: false };
+        let loss = Loss::Repeats { request: String::new(), left: 5 };
         let mut record = Record { loss, ..Record::default() };
-        record.shop_responded();
+        assert!(!record.end_loss());
         assert!(matches!(record.loss, Loss::Repeats { .. }));
     }
 }
