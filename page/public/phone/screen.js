@@ -28,6 +28,6 @@ export function showScreen(screen, subject = "", look = "") {
   find(`#${screen} h1`).focus();
 }
 
-/** @type {(name: keyof FRAMES) => SVGElement} An icon that stands beside words with the same meaning. */
+/** @type {(name: keyof typeof FRAMES) => SVGElement} An icon that stands beside words with the same meaning. */
 export const sign = (name) =>
   shape("svg", { "class": name, "viewBox": FRAMES[name], "aria-hidden": "true" }, icon(name, 0, 0));

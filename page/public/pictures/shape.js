@@ -23,7 +23,7 @@ export function shape(tag, attributes, ...children) {
   return element;
 }
 
-/** @type {(name: keyof ICONS, x: number, y: number, scale?: number, look?: string) => SVGElement} */
+/** @type {(name: keyof typeof ICONS, x: number, y: number, scale?: number, look?: string) => SVGElement} */
 export const icon = (name, x, y, scale = 1, look = "") =>
   shape(
     "g",

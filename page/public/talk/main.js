@@ -104,7 +104,7 @@ function connectControls() {
   onPress(find("#show-race"), () => player?.leaveWith(showRace));
   find("#black").addEventListener("click", () => obey("black"));
   find("#sign-in").addEventListener("click", () => player?.connect(true));
-  find("#explain").addEventListener("click", () => explain(find("#explanation").hidden));
+  find("#explain").addEventListener("click", () => explain(Boolean(find("#explanation").hidden)));
   find("#full-screen").addEventListener("click", () => {
     if (document.fullscreenElement) document.exitFullscreen();
     else enterFullScreen();
