@@ -74,6 +74,6 @@ fn start_iterations(
 /// Counts one more VU and returns its id, unless the test already has [`limits::VUS`].
 fn reserve_vu_id(test: &Test) -> Option<usize> {
     let increment = |count| (count < limits::VUS).then_some(count + 1);
-    let last_id = test.counts.vus.fetch_update(Relaxed, Relaxed, increment).ok()?;
+    let last_id = test.counts.vus.try_update(Relaxed, Relaxed, increment).ok()?;
     Some(last_id + 1)
 }

@@ -96,7 +96,7 @@ impl Vu {
             outbox: Rc::new(Outbox::new(id)),
             jar: RefCell::default(),
             selected_jar: Cell::default(),
-            expected: RefCell::new(Some([200..=399].into())),
+            expected: RefCell::new(Some(std::iter::once(200..=399).collect())),
             random: RefCell::new(SmallRng::seed_from_u64(rand::random())),
             has_aborted: Cell::new(false),
             events: RefCell::default(),

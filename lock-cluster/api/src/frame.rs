@@ -3,7 +3,7 @@
 //! Reading is cancel-safe, because a partial frame stays in the buffer. The length is checked before
 //! allocating, and the buffer grows with the bytes received, not with the declared length.
 
-use std::io;
+use std::{convert::Infallible, io};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::Serialize;
@@ -95,12 +95,33 @@ pub fn take(buffer: &mut BytesMut, bytes_max: usize) -> io::Result<Option<Bytes>
 /// is unchanged.
 pub fn put<T: Serialize>(out: &mut BytesMut, value: &T, bytes_max: usize) -> io::Result<()> {
     let start = begin_frame(out);
-    // Going through `io::Write` copies large byte strings, such as Raft log entries, in bulk.
-    if let Err(error) = postcard::to_io(value, (&mut *out).writer()) {
+    if let Err(error) = postcard::serialize_with_flavor(value, Append(out)) {
         out.truncate(start);
         return Err(io::Error::other(error));
     }
     finish_frame(out, start, bytes_max)
+}
+
+/// Copies large byte strings, such as Raft log entries, in bulk. `postcard::to_extend` copies single bytes.
+struct Append<'a>(&'a mut BytesMut);
+
+impl postcard::ser_flavors::Flavor for Append<'_> {
+    type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
+
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
+        self.try_extend(&[byte])
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> Result<(), Infallible> {
+        Ok(())
+    }
 }
 
 /// Appends `bytes` as one frame of at most `bytes_max`.
@@ -136,7 +157,7 @@ fn finish_frame(out: &mut BytesMut, start: usize, bytes_max: usize) -> io::Resul
 /// Decodes the postcard value in a frame.
 pub fn decode<T: serde::de::DeserializeOwned>(frame: &[u8]) -> io::Result<T> {
     postcard::from_bytes(frame).map_err(|error| {
-        io::Error::new(io::ErrorKind::InvalidData, format!("cannot decode a frame: {error}"))
+        io::Error::new(io::ErrorKind::InvalidData, format!("cannot decode a frame: {error:?}"))
     })
 }
 

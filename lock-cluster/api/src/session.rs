@@ -168,14 +168,14 @@ mod tests {
         bytes.extend_from_slice(&[2, 1, b'a', 2, b'b', b'c']); // two names, each after its length
         bytes.extend_from_slice(&[0x80, 0x01]); // the wait, 128
         bytes.push(0); // no `traceparent`
-        assert_eq!(postcard::to_stdvec(&request).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&request).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<Request>(&bytes).unwrap(), request);
 
         let leader = Some(Leader { id: 2, client_url: "u".to_owned() });
         let problem = Problem { reason: Reason::NotLeader, detail: "x".to_owned(), leader };
         let redirect = Response { id: 1, result: Err(problem) };
         // The id, `Err`, `NotLeader`, the detail, `Some`, the leader's id and its URL.
-        assert_eq!(postcard::to_stdvec(&redirect).unwrap(), [1, 1, 0, 1, b'x', 1, 2, 1, b'u']);
+        assert_eq!(postcard::to_vec(&redirect).unwrap(), [1, 1, 0, 1, b'x', 1, 2, 1, b'u']);
     }
 
     #[test]
@@ -190,7 +190,7 @@ mod tests {
         };
         let session_id = SessionId::new(Uuid::from_u128(u128::MAX));
         let largest = Request { id: u64::MAX, call: Call::Acquire(session_id, acquire) };
-        let bytes = postcard::to_stdvec(&largest).unwrap();
+        let bytes = postcard::to_vec(&largest).unwrap();
         assert!(bytes.len() < REQUEST_BYTES_MAX);
 
         // Make the last name one byte longer. Its length takes the two bytes before it. After it come three

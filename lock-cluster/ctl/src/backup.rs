@@ -181,8 +181,7 @@ mod tests {
     #[test]
     fn a_binary_backup_may_be_larger_than_a_json_one() {
         let state = vec![7; JSON_BYTES_MAX + 1];
-        let header =
-            postcard::to_stdvec(&([1, 42, 0, 0, state.len() as u64], crc32fast::hash(&state))).unwrap();
+        let header = postcard::to_vec(&([1, 42, 0, 0, state.len() as u64], crc32fast::hash(&state))).unwrap();
         let header_length = u32::try_from(header.len()).unwrap().to_le_bytes();
         let header_crc = crc32fast::hash(&header).to_le_bytes();
 

@@ -73,5 +73,5 @@ pub(crate) fn without_answers(snapshot: &Bytes) -> Bytes {
     }
 
     let snapshot: Snapshot = serde_json::from_value(value).expect("the rest is still a state");
-    postcard::to_stdvec(&snapshot).expect("plain values can be encoded").into()
+    postcard::to_vec(&snapshot).expect("plain values can be encoded").into()
 }

@@ -73,10 +73,10 @@ fn mix(hash: u64, word: u64) -> u64 {
 
 /// Reduces bytes to one number, which can be passed to [`Trace::record`].
 pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
-    let mut words = bytes.chunks_exact(8);
+    let (words, rest) = bytes.as_chunks();
     let mut hash = mix(FNV_OFFSET, bytes.len() as u64);
-    for word in &mut words {
-        hash = mix(hash, u64::from_le_bytes(word.try_into().expect("eight bytes")));
+    for word in words {
+        hash = mix(hash, u64::from_le_bytes(*word));
     }
-    words.remainder().iter().fold(hash, |hash, byte| mix(hash, u64::from(*byte)))
+    rest.iter().fold(hash, |hash, byte| mix(hash, u64::from(*byte)))
 }

@@ -156,7 +156,7 @@ impl HostList {
 
     /// Connects to one host, and finds out what the session can do.
     async fn start_session(&self, index: usize) -> sqlx::Result<(PgConnection, SessionAccess)> {
-        let mut connection = self.options[index].connect().await?;
+        let mut connection = tls::with_current_files(&self.options[index]).connect().await?;
         let access = settings::prepare(&mut connection).await?;
 
         // A writable server on an older timeline than one seen before is a former primary.

@@ -176,39 +176,18 @@ impl Parameters {
                 port => port.parse().ok().filter(|port| *port > 0).context("a port must be 1 to 65535")?,
             };
             let name = names.get(index).copied().unwrap_or_default();
-            let address = addresses.get(index).copied().unwrap_or_default();
-            let target = self.connect_target(name, address, port)?;
-            hosts.push(self.connect_options(name, &target, port)?);
+            let address = parse_address(addresses.get(index).copied().unwrap_or_default())?;
+            let options = self.connect_options(name, &driver_host(name, address, port)?, port)?;
+            hosts.push(match address {
+                Some(address) => options.hostaddr(address),
+                None => options,
+            });
         }
         Ok(hosts)
     }
 
-    /// Returns the name, the address or the socket folder to connect to.
-    fn connect_target(&self, name: &str, address: &str, port: u16) -> anyhow::Result<String> {
-        if !address.is_empty() {
-            ensure!(address.parse::<IpAddr>().is_ok(), "hostaddr must be an IP address");
-            ensure!(
-                name.is_empty() || name == address || !self.tls()?.checks_name(),
-                "sslmode=verify-full cannot verify the host name when hostaddr is set; remove hostaddr"
-            );
-            return Ok(address.to_owned());
-        }
-        ensure!(
-            !name.starts_with('@'),
-            "abstract sockets are not supported; use the folder that contains the socket file"
-        );
-        if !name.is_empty() {
-            return Ok(name.to_owned());
-        }
-
-        // Without a host, prefer a local socket to TCP.
-        let has_socket = |folder: &&str| Path::new(&format!("{folder}/.s.PGSQL.{port}")).exists();
-        let local = SOCKET_FOLDERS.into_iter().find(has_socket).unwrap_or("localhost");
-        Ok(local.to_owned())
-    }
-
     /// Builds the driver's options for one host. `name` is the value of the `host` keyword, which may be
-    /// empty, and `host` is the result of [`Self::connect_target`].
+    /// empty, and `host` is the result of [`driver_host`].
     fn connect_options(&self, name: &str, host: &str, port: u16) -> anyhow::Result<PgConnectOptions> {
         let user = self.get("user").map_or_else(system_user, str::to_owned);
         let database = self.get("dbname").unwrap_or(&user);
@@ -256,6 +235,39 @@ impl Parameters {
     fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
+}
+
+/// Parses one value of `hostaddr`, which may be empty.
+fn parse_address(address: &str) -> anyhow::Result<Option<IpAddr>> {
+    if address.is_empty() {
+        // The driver would fill the gap from the variable, and psql would not.
+        let has_variable = env_value("PGHOSTADDR").is_some_and(|value| value.parse::<IpAddr>().is_ok());
+        ensure!(!has_variable, "hostaddr has an empty value; fill it in, or unset PGHOSTADDR");
+        return Ok(None);
+    }
+    address.parse().ok().context("hostaddr must be an IP address").map(Some)
+}
+
+/// Returns the name, the address or the socket folder of a host. With an `address`, the driver connects to
+/// that, and needs the name only to verify the server's certificate.
+fn driver_host(name: &str, address: Option<IpAddr>, port: u16) -> anyhow::Result<String> {
+    if let Some(address) = address
+        && (name.is_empty() || name.starts_with(['/', '@']))
+    {
+        return Ok(address.to_string());
+    }
+    ensure!(
+        !name.starts_with('@'),
+        "abstract sockets are not supported; use the folder that contains the socket file"
+    );
+    if !name.is_empty() {
+        return Ok(name.to_owned());
+    }
+
+    // Without a host, prefer a local socket to TCP.
+    let has_socket = |folder: &&str| Path::new(&format!("{folder}/.s.PGSQL.{port}")).exists();
+    let local = SOCKET_FOLDERS.into_iter().find(has_socket).unwrap_or("localhost");
+    Ok(local.to_owned())
 }
 
 /// Maps libpq's alternative keywords to `sslmode`.

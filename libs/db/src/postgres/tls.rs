@@ -50,11 +50,6 @@ impl<'a> Tls<'a> {
         matches!(self.mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull)
     }
 
-    /// Whether the server's certificate must also match the host name.
-    pub(super) fn checks_name(&self) -> bool {
-        matches!(self.mode, PgSslMode::VerifyFull)
-    }
-
     /// Adds these TLS options to `options`. Fails if a file that the mode needs is missing, or cannot be
     /// honoured.
     pub(super) fn apply(&self, mut options: PgConnectOptions) -> anyhow::Result<PgConnectOptions> {
@@ -97,6 +92,12 @@ impl<'a> Tls<'a> {
         };
         Ok(options.ssl_mode(self.mode))
     }
+}
+
+/// Returns options that read the certificate files again, so that renewed ones need no restart. The driver
+/// keeps what it has read until a TLS option is set.
+pub(super) fn with_current_files(options: &PgConnectOptions) -> PgConnectOptions {
+    options.clone().ssl_mode(options.get_ssl_mode())
 }
 
 /// Returns advice for a certificate that the driver rejects with this message.
@@ -157,7 +158,7 @@ mod tests {
         let tls = |mode, root_cert| Tls::new(Some(mode), root_cert, None, None, Some(home.path())).unwrap();
         assert!(!tls("require", None).checks_certificate());
         assert!(tls("require", Some("ca.crt")).checks_certificate());
-        assert!(!tls("require", Some("ca.crt")).checks_name());
+        assert!(matches!(tls("require", Some("ca.crt")).mode, PgSslMode::VerifyCa));
 
         std::fs::create_dir(home.path().join(".postgresql")).unwrap();
         std::fs::write(home.path().join(".postgresql/root.crt"), "").unwrap();

@@ -14,6 +14,12 @@ use crate::support::{
     MIGRATIONS, NewAccount, address_of, connect, open_error, query_text, run_sql, suggested_sql,
 };
 
+/// `copy … to program` runs a shell command on the server, so that the files belong to its user.
+const CREATE_CERTIFICATE: &str = "copy (select where false) to program \
+    'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
+    -subj /CN=localhost -addext subjectAltName=DNS:localhost \
+    -addext basicConstraints=critical,CA:FALSE -keyout server.key -out server.crt'";
+
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_can_require_tls() {
@@ -21,12 +27,7 @@ async fn a_url_can_require_tls() {
     if std::env::home_dir().is_some_and(|home| home.join(".postgresql/root.crt").exists()) {
         return testkit::skip("a home folder without .postgresql/root.crt");
     }
-    // `copy … to program` runs a shell command on the server, so that the files belong to its user.
-    let create_certificate = "copy (select where false) to program \
-        'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
-        -subj /CN=localhost -addext subjectAltName=DNS:localhost \
-        -addext basicConstraints=critical,CA:FALSE -keyout server.key -out server.crt'";
-    server.administer(&[create_certificate, "alter system set ssl = on", "select pg_reload_conf()"]).await;
+    server.administer(&[CREATE_CERTIFICATE, "alter system set ssl = on", "select pg_reload_conf()"]).await;
 
     let url = format!("{}?sslmode=require", server.url());
     let db = eventually(DEADLINE, "a connection with TLS", async || Db::connect(&url, MIGRATIONS).await.ok())
@@ -37,6 +38,7 @@ async fn a_url_can_require_tls() {
 
     let dir = tempfile::tempdir().unwrap();
     assert_a_root_certificate_is_checked(&server, &openssl, dir.path()).await;
+    assert_a_renewed_certificate_needs_no_restart(&server, dir.path()).await;
     assert_a_ca_as_server_is_refused_with_a_working_remedy(&server, dir.path()).await;
     assert_x509_v1_is_refused_with_working_remedies(&server).await;
 }
@@ -74,6 +76,9 @@ async fn assert_a_root_certificate_is_checked(server: &TestDb, openssl: &Path, d
     let cases = [
         ("localhost", "verify-full", true),
         ("127.0.0.1", "verify-full", false),
+        ("localhost&hostaddr=127.0.0.1", "verify-full", true),
+        ("other.invalid&hostaddr=127.0.0.1", "verify-full", false),
+        ("other.invalid&hostaddr=127.0.0.1", "verify-ca", true),
         ("127.0.0.1", "verify-ca", true),
         ("127.0.0.1", "require", true),
     ];
@@ -82,6 +87,28 @@ async fn assert_a_root_certificate_is_checked(server: &TestDb, openssl: &Path, d
         let result = Db::connect(&url, MIGRATIONS).await;
         assert_eq!(result.is_ok(), should_connect, "{host}, {mode}: {result:?}");
     }
+}
+
+async fn assert_a_renewed_certificate_needs_no_restart(server: &TestDb, dir: &Path) {
+    let unverified = format!("{}?sslmode=require", server.url());
+    let root_cert = dir.join("renewed");
+    let trust_the_server = async || {
+        std::fs::write(&root_cert, query_text(&unverified, "select pg_read_file('server.crt')").await)
+            .unwrap();
+    };
+    trust_the_server().await;
+    let verified = format!("{unverified}&application_name=renewed&sslrootcert={}", root_cert.display());
+    let db = connect(&verified).await;
+    let read = async || with_reader!(db, c => sqlx::query("select 1").execute(c).await.map(drop)).ok();
+    read().await.unwrap();
+
+    server.administer(&[CREATE_CERTIFICATE, "select pg_reload_conf()"]).await;
+    trust_the_server().await;
+    eventually(DEADLINE, "the new certificate", async || Db::check(&verified, MIGRATIONS).await.ok()).await;
+    let disconnect =
+        "select pg_terminate_backend(pid, 60000) from pg_stat_activity where application_name = 'renewed'";
+    server.administer(&[disconnect]).await;
+    eventually(DEADLINE, "a new connection", read).await;
 }
 
 async fn assert_a_ca_as_server_is_refused_with_a_working_remedy(server: &TestDb, dir: &Path) {

@@ -154,5 +154,5 @@ pub(super) fn read_response_callback<'js>(
     let bounds = callback.as_object().and_then(|callback| callback.get::<_, Vec<u16>>("bounds").ok());
     let bounds =
         bounds.ok_or_else(|| call.error("a response callback is null or comes from expectedStatuses()"))?;
-    Ok(Some(bounds.chunks_exact(2).map(|range| range[0]..=range[1]).collect()))
+    Ok(Some(bounds.as_chunks().0.iter().map(|&[min, max]| min..=max).collect()))
 }

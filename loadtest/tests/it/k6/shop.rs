@@ -169,7 +169,7 @@ async fn many_buyers_lose_no_purchase_when_new_connections_are_closed() {
 
     // The proxy closes ten connections as soon as it accepts them, and forwards all others.
     tokio::spawn(async move {
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             let mut client = proxy.accept().await.unwrap().0;
             // The first connection creates the event.
             if !(1..=10).contains(&number) {

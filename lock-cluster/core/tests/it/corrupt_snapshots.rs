@@ -131,7 +131,7 @@ enum Phase {
 
 impl RawSnapshot {
     fn restore(&self) -> Result<LockState, RestoreError> {
-        let bytes = postcard::to_stdvec(self).unwrap();
+        let bytes = postcard::to_vec(self).unwrap();
         LockState::restore(postcard::from_bytes(&bytes).unwrap())
     }
 

@@ -229,13 +229,13 @@ impl RealRun {
 
     /// Replaces the state with one restored from its snapshot, and checks that nothing changed.
     fn restore(&mut self) {
-        let bytes = postcard::to_stdvec(&self.state.snapshot()).unwrap();
-        let never_restored = postcard::to_stdvec(&self.never_restored.snapshot()).unwrap();
+        let bytes = postcard::to_vec(&self.state.snapshot()).unwrap();
+        let never_restored = postcard::to_vec(&self.never_restored.snapshot()).unwrap();
         assert_eq!(bytes, never_restored, "two replicas of one log differ");
 
         self.state = LockState::restore(postcard::from_bytes(&bytes).unwrap()).unwrap();
         self.state.check_invariants();
-        let restored_bytes = postcard::to_stdvec(&self.state.snapshot()).unwrap();
+        let restored_bytes = postcard::to_vec(&self.state.snapshot()).unwrap();
         assert_eq!(bytes, restored_bytes, "the restored state differs");
     }
 }

@@ -30,7 +30,7 @@ fn release(client: u128, acquire_id: u64) -> Command {
 }
 
 fn snapshot_size(state: &LockState) -> usize {
-    postcard::to_stdvec(&state.snapshot()).unwrap().len()
+    postcard::to_vec(&state.snapshot()).unwrap().len()
 }
 
 #[test]

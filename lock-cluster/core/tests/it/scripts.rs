@@ -122,7 +122,7 @@ impl Runner {
     fn run_line(&mut self, action: &str) {
         match action {
             "restart" => {
-                let bytes = postcard::to_stdvec(&self.state.snapshot()).unwrap();
+                let bytes = postcard::to_vec(&self.state.snapshot()).unwrap();
                 self.state = LockState::restore(postcard::from_bytes(&bytes).unwrap()).unwrap();
             }
             "show" => self.show(),

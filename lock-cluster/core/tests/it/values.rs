@@ -47,8 +47,8 @@ fn labels_and_times_have_bounds() {
 #[test]
 fn a_value_beyond_its_limits_cannot_be_decoded() {
     /// Encodes an unchecked value, and decodes it as the validated type `B`.
-    fn recode<A: Serialize, B: DeserializeOwned>(value: A) -> Result<B, postcard::Error> {
-        postcard::from_bytes(&postcard::to_stdvec(&value).unwrap())
+    fn recode<A: Serialize, B: DeserializeOwned>(value: A) -> Result<B, String> {
+        postcard::from_bytes(&postcard::to_vec(&value).unwrap()).map_err(|error| error.to_string())
     }
 
     assert!(recode::<_, LockName>("x".repeat(257)).is_err());
@@ -77,7 +77,7 @@ fn a_snapshot_with_two_holders_of_one_lock_is_refused() {
         };
         state.apply(ClusterTime::ZERO, acquire);
     }
-    let mut bytes = postcard::to_stdvec(&state.snapshot()).unwrap();
+    let mut bytes = postcard::to_vec(&state.snapshot()).unwrap();
     assert!(LockState::restore(postcard::from_bytes(&bytes).unwrap()).is_ok());
 
     // Rename the second lock, so that both acquisitions hold the first.

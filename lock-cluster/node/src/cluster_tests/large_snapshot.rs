@@ -54,7 +54,7 @@ async fn with_thread_cpu_time<T>(work: impl Future<Output = T>) -> (T, Duration)
 async fn a_large_snapshot_delays_no_other_task() {
     // The baseline: what encoding the state on this thread costs.
     let state = large_state().snapshot();
-    let (encoded, encode_time) = with_thread_cpu_time(async { postcard::to_stdvec(&state).unwrap() }).await;
+    let (encoded, encode_time) = with_thread_cpu_time(async { postcard::to_vec(&state).unwrap() }).await;
 
     let dir = tempfile::tempdir().unwrap();
     let snapshots = Arc::new(SnapshotDir::open(dir.path()).unwrap());

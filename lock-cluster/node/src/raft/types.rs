@@ -147,16 +147,15 @@ impl Batch {
 
     /// Encodes commands.
     pub(crate) fn encode(content: &BatchContent) -> Self {
-        let bytes =
-            postcard::to_extend(content, vec![Self::FORMAT]).expect("plain values always encode into memory");
+        let bytes = postcard::serialize_with_flavor(content, vec![Self::FORMAT])
+            .expect("plain values always encode into memory");
         Self(Bytes::from(bytes))
     }
 
     /// Decodes the commands. An error means that this program cannot read the log.
     pub(crate) fn decode(&self) -> io::Result<BatchContent> {
         let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
-        let unreadable =
-            |error: postcard::Error| invalid(format!("a batch in the log is unreadable: {error}"));
+        let unreadable = |error| invalid(format!("a batch in the log is unreadable: {error:?}"));
 
         match self.0.split_first() {
             Some((&Self::FORMAT, content)) => postcard::from_bytes(content).map_err(unreadable),
@@ -207,7 +206,7 @@ mod tests {
         };
         let batch = Batch::encode(&content);
 
-        let wire = postcard::to_stdvec(&batch).unwrap();
+        let wire = postcard::to_vec(&batch).unwrap();
         let received: Batch = postcard::from_bytes(&wire).unwrap();
 
         assert_eq!(received, batch);

@@ -133,6 +133,6 @@ impl Observer for ReplicaObserver {
 }
 
 fn hash_state(state: &LockState) -> u64 {
-    let bytes = postcard::to_stdvec(&state.snapshot()).expect("plain values can be encoded");
+    let bytes = postcard::to_vec(&state.snapshot()).expect("plain values can be encoded");
     hash_bytes(&bytes)
 }

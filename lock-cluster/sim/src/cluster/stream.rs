@@ -276,7 +276,7 @@ impl<T> OrderedSender<T> {
 }
 
 pub(super) fn encoded_len(request: &AppendEntriesRequest<C>) -> usize {
-    postcard::to_stdvec(request).expect("plain values can be encoded").len()
+    postcard::to_vec(request).expect("plain values can be encoded").len()
 }
 
 pub(super) fn unreachable(reason: &str) -> RPCError<C> {

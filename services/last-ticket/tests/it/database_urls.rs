@@ -98,3 +98,21 @@ async fn non_empty_psql_variables_complete_a_database_url() {
     let inventory = sqlx_postgres::PgPool::connect(&db.url_for("inventory")).await.unwrap();
     sqlx::query("select 1 from event where event_id = 'gala'").fetch_one(&inventory).await.unwrap();
 }
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hostaddr_in_a_url_takes_precedence_over_its_variable() {
+    let Some(db) = testkit::own_postgres().await else { return };
+    let start_gateway = |parameters: &str| {
+        let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
+        command.args(["gateway", "--listen", "127.0.0.1:0"]);
+        // The server does not listen on this address.
+        command.env("DATABASE_URL", format!("{}?{parameters}", db.url())).env("PGHOSTADDR", "127.0.0.2");
+        command
+    };
+    Program::spawn("gateway", start_gateway("hostaddr=127.0.0.1")).unwrap().ready(DEADLINE).await;
+
+    let refused = start_gateway("host=localhost,localhost&hostaddr=127.0.0.1,").output().await.unwrap();
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(error.contains("hostaddr has an empty value"), "{error}");
+}

@@ -84,7 +84,7 @@ async fn judge_and_print(exercise: &Exercise, program: &Program, lang: Lang) -> 
             let reason = match (OldRuntime::causing(&error, program).await, &error) {
                 // The old runtime is only the likely cause, so show the program's output too.
                 (Some(old_runtime), Error::Run { world, who, output, .. }) => {
-                    format!("{}\n\n{}", old_runtime.in_command(lang), report.output(*world, *who, output))
+                    format!("{}\n\n{}", old_runtime.in_command(lang), report.output(**world, *who, output))
                 }
                 _ => report.error(&error),
             };

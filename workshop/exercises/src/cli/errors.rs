@@ -55,7 +55,7 @@ impl Report<'_> {
             Error::TooLarge => limits::too_many_interleavings(self.lang),
             Error::UnclearName(name) => limits::unclear_name(name, self.lang),
             Error::Run { world, who, cause, steps, output } => {
-                self.failed_run(*world, *who, cause, steps, output)
+                self.failed_run(**world, *who, cause, steps, output)
             }
         }
     }

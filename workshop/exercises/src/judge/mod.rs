@@ -123,7 +123,7 @@ pub(crate) enum Error {
     /// The program could not be started.
     Start(io::Error),
     /// A copy could not be followed beyond these steps.
-    Run { world: World, who: CopyId, cause: RunError, steps: Vec<(CopyId, Step)>, output: String },
+    Run { world: Box<World>, who: CopyId, cause: RunError, steps: Box<[(CopyId, Step)]>, output: Box<str> },
     /// The search exceeded its budget of states or runs.
     TooLarge,
     /// The verdict depends on whether this key or lock name is made from the real clock.

@@ -163,8 +163,9 @@ fn run_error_after(
     steps_done: usize,
     cause: RunError,
 ) -> Error {
-    let steps = interleaving.steps[..steps_done].to_vec();
-    Error::Run { world: interleaving.world(), who: copy.who, cause, steps, output: copy.output() }
+    let steps = interleaving.steps[..steps_done].into();
+    let world = Box::new(interleaving.world());
+    Error::Run { world, who: copy.who, cause, steps, output: copy.output().into() }
 }
 
 /// Waits for the next wall-clock second.

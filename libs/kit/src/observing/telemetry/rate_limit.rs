@@ -134,7 +134,7 @@ impl RateLimiter {
 
     /// Reports the omitted lines periodically. Never returns.
     pub(super) fn report_forever(&self) {
-        for number in 1.. {
+        for number in 1..=u64::MAX {
             std::thread::sleep(REPORT_INTERVAL);
             self.report_requests();
             if number % REPORTS_PER_WARNING_REPORT == 0 {

@@ -183,7 +183,6 @@ async fn check_and_buffer(
     Ok(next.run(request).await)
 }
 
-#[expect(clippy::result_large_err, reason = "tower-http requires this signature")]
 fn reject_failed_check(request: &mut Request) -> Result<(), Response> {
     match request.extensions_mut().remove() {
         Some(FailedCheck(problem)) => Err(problem.into_response()),

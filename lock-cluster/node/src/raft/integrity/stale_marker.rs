@@ -33,7 +33,7 @@ impl StaleMarker {
     /// member must stop.
     pub(in crate::raft) fn write(&self, witness: u64, observed: ObservedProgress) -> String {
         let reason = stale_copy_message(&format!("member {witness}"));
-        let content = postcard::to_extend(&observed, Vec::new()).expect("plain data");
+        let content = postcard::to_vec(&observed).expect("plain data");
         match durable::replace(&self.dir, FILE, &[&content]) {
             Ok(()) => reason,
             Err(error) => {

@@ -47,6 +47,7 @@ struct VoteState<I> {
     renewed_at: Option<I>,
 }
 
+#[expect(clippy::result_large_err, reason = "openraft returns this error once, when it has stopped")]
 impl<R: ServiceRt> Timers<R> {
     pub(in crate::raft) fn new(consensus: Consensus<R>) -> Self {
         let health = Health::new(consensus.timing, HEARTBEAT);

@@ -145,7 +145,7 @@ fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Resul
         state_bytes: state.len() as u64,
         state_crc: crc32fast::hash(state),
     };
-    let header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
+    let header = postcard::to_vec(&header).map_err(io::Error::other)?;
 
     // Until the first snapshot, the directory is empty, and a cleanup tool may remove it.
     if !dir.try_exists()? {

@@ -150,7 +150,7 @@ fn panic_message(payload: &(dyn Any + Send)) -> &str {
 fn restore(encoded: &[u8]) -> io::Result<LockState> {
     let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
     let state = postcard::from_bytes(encoded)
-        .map_err(|error| invalid(format!("the state in the snapshot is unreadable: {error}")))?;
+        .map_err(|error| invalid(format!("the state in the snapshot is unreadable: {error:?}")))?;
     LockState::restore(state).map_err(|error| invalid(error.to_string()))
 }
 
@@ -167,7 +167,7 @@ impl<R: ServiceRt> RaftSnapshotBuilder<Cfg<R>> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let state = self.state.take().ok_or_else(|| io::Error::other("a snapshot builder builds once"))?;
-        let encode = move || postcard::to_stdvec(&state).expect("plain values always encode into memory");
+        let encode = move || postcard::to_vec(&state).expect("plain values always encode into memory");
         let encoded = R::compute(encode).await?;
 
         let snapshot = Snapshot { meta: self.meta.clone(), snapshot: encoded.into() };

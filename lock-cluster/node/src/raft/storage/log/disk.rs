@@ -296,7 +296,7 @@ pub(super) struct Record<T>(pub(super) T);
 
 impl<T: Serialize> Encode for Record<T> {
     fn encode<W: io::Write>(&self, mut writer: W) -> io::Result<usize> {
-        let bytes = postcard::to_stdvec(&self.0).map_err(io::Error::other)?;
+        let bytes = postcard::to_vec(&self.0).map_err(io::Error::other)?;
         let len = match u32::try_from(bytes.len()) {
             Ok(len) if len <= ENTRY_BYTES_MAX => len,
             _ => return Err(io::Error::new(io::ErrorKind::InvalidInput, "a log entry above 4 MiB")),

@@ -41,12 +41,12 @@ fn assert_bytes<T: Serialize + DeserializeOwned>(message: T, hex: &str) {
         .replace("DISK", &format!("10{}", "dd".repeat(16)))
         .replace("CLUSTER", &format!("10{}", "cc".repeat(16)));
 
-    let bytes = postcard::to_stdvec(&message).unwrap();
+    let bytes = postcard::to_vec(&message).unwrap();
     let actual: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(actual, expected.replace(' ', ""));
 
     let decoded: T = postcard::from_bytes(&bytes).unwrap();
-    assert_eq!(postcard::to_stdvec(&decoded).unwrap(), bytes);
+    assert_eq!(postcard::to_vec(&decoded).unwrap(), bytes);
 }
 
 /// A position in term 4. `at(7)` encodes to `0407`, and `Some(at(7))` to `010407`.
@@ -113,7 +113,7 @@ async fn the_first_frame_ends_with_a_true_flag_and_the_dialed_address() {
     let (_, frame) = tokio::join!(initiate(&mut near, &handshake, "p", None, &peers), read_frame);
 
     // The request is followed by no extension, the flag, and the address with its length.
-    let request = postcard::to_stdvec(&handshake).unwrap();
+    let request = postcard::to_vec(&handshake).unwrap();
     assert_eq!(frame[..], [&request[..], &[0, 1, 1, b'p']].concat());
 }
 
@@ -177,13 +177,13 @@ fn the_snapshot_encoding_is_stable() {
 fn the_conflict_hint_follows_the_append_result() {
     let conflict = |hint| Err(AppendError::Conflict { log_id: at(7), hint });
     let hinted = conflict(Some(ConflictHint::new(vec![at(3)])));
-    let bytes = postcard::to_stdvec(&AppendResponse::new(hinted.clone())).unwrap();
+    let bytes = postcard::to_vec(&AppendResponse::new(hinted.clone())).unwrap();
 
     // The first four bytes are the conflict, and the other four the hint.
     assert_eq!(bytes, [1, 0, 4, 7, 1, 1, 4, 3]);
     assert_eq!(AppendResponse::decode(&bytes).unwrap(), hinted);
 
-    let bytes = postcard::to_stdvec(&AppendResponse::new(conflict(None))).unwrap();
+    let bytes = postcard::to_vec(&AppendResponse::new(conflict(None))).unwrap();
     assert_eq!(bytes, [1, 0, 4, 7, 0]);
     assert_eq!(AppendResponse::decode(&bytes).unwrap(), conflict(None));
 }
