@@ -4,7 +4,7 @@
 # Keeps only what decides which dependencies are built: manifests, cargo's settings, and empty programs instead of the
 # code. So an edited source file does not change the result of this stage, and Docker reuses the dependencies below.
 # Each empty file has a doc comment, or the compiler would warn about it. libs/no-public-cas stays, because sqlx depends on it.
-FROM rust:1.95-slim-trixie AS manifests
+FROM rust:1.100-slim-trixie AS manifests
 WORKDIR /src
 COPY . .
 RUN find . ! -type d ! -name Cargo.toml ! -name Cargo.lock ! -path './.cargo/*' \
@@ -13,7 +13,7 @@ RUN find . ! -type d ! -name Cargo.toml ! -name Cargo.lock ! -path './.cargo/*' 
  && for lib in $(find . -name lib.rs ! -path './libs/no-public-cas/*'); do echo '//! Empty.' >"$lib"; done \
  && for main in $(find . -name main.rs); do printf '//! Empty.\nfn main() {}\n' >"$main"; done
 
-FROM rust:1.95-slim-trixie AS build
+FROM rust:1.100-slim-trixie AS build
 # A folder with programs that are built already. `.ci/run` uses it, to build them only once.
 ARG PROGRAMS
 # A profile of Cargo.toml: `demo` compiles sooner, and `release` sells faster.
@@ -34,8 +34,9 @@ RUN mkdir /out \
 
 # A second image, for `docker compose run --rm workshop`. docker/ready/Dockerfile has the same stage.
 FROM debian:trixie-slim AS workshop
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates nodejs python3 redis-server \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libatomic1 python3 redis-server \
  && rm -rf /var/lib/apt/lists/*
+COPY --from=node:26-trixie-slim /usr/local/bin/node /usr/local/bin/
 COPY --from=build /out/ /usr/local/bin/
 
 # The final file system: the programs, the C library, the certificates that TLS clients trust, and busybox and setpriv for the

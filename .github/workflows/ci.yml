@@ -15,7 +15,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95" # a newer clippy may have new warnings, and the checks deny warnings
+  RUSTUP_TOOLCHAIN: "1.100" # `rust-version` in Cargo.toml; a newer clippy may have new warnings, and the checks deny warnings
 
 jobs:
   # Together, these jobs run each stage of .ci/run except `browsers` and `recipes`, which need both Debian and conda.
@@ -44,6 +44,9 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true
@@ -55,18 +58,20 @@ jobs:
         env:
           THOROUGH: "1" # for the slow tests of the page
 
-  # The cargo commands of CONTRIBUTING.md, with the oldest Rust that we promise.
+  # The cargo commands of CONTRIBUTING.md.
   quick:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     env:
-      RUSTUP_TOOLCHAIN: "1.94" # `rust-version` in Cargo.toml
       LAST_TICKET_NO_SKIPS: "1"
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true

@@ -5,8 +5,9 @@ FROM $IMAGE AS shop
 
 # The stage `workshop` of the main Dockerfile, with the programs of that image.
 FROM debian:trixie-slim AS workshop
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates nodejs python3 redis-server \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libatomic1 python3 redis-server \
  && rm -rf /var/lib/apt/lists/*
+COPY --from=node:26-trixie-slim /usr/local/bin/node /usr/local/bin/
 COPY --from=shop /usr/local/bin/ /usr/local/bin/
 
 FROM shop

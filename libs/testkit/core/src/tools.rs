@@ -37,7 +37,7 @@ impl Tool {
         newest_accepted: Some([1, 2]),
         ..Self::new("k6", "version", [1, 2], "see https://grafana.com/docs/k6/latest/set-up/install-k6/")
     };
-    pub const NODE: Self = Self::new("node", "--version", [18, 0], "see https://nodejs.org");
+    pub const NODE: Self = Self::new("node", "--version", [26, 0], "see https://nodejs.org");
     pub const OPENSSL: Self = Self::new("openssl", "version", [1, 1], "apt-get install openssl");
     pub const PGBOUNCER: Self = Self::new("pgbouncer", "--version", [1, 12], "apt-get install pgbouncer");
     /// 14 added values of `target_session_attrs` that the tests try.

@@ -56,8 +56,8 @@ const CASES: [Case; 9] = [
     Case {
         tool: Tool::NODE,
         unsuitable_output: "v12.22.9",
-        suitable_output: "v18.0.0",
-        required: "node 18.0 or newer",
+        suitable_output: "v26.0.0",
+        required: "node 26.0 or newer",
         found: "12.22",
     },
     Case {

@@ -19,10 +19,10 @@ pub enum Language {
     /// Python 3.8 or newer
     #[value(alias = "py", alias = "python3")]
     Python,
-    /// Rust 1.63 or newer, with cargo
+    /// Rust 1.100 or newer, with cargo
     #[value(alias = "rs")]
     Rust,
-    /// Node.js 18 or newer
+    /// Node.js 26 or newer
     #[value(name = "javascript", alias = "js", alias = "mjs", alias = "node", alias = "nodejs")]
     JavaScript,
 }

@@ -53,7 +53,7 @@ static RUNTIMES: [Runtime; 3] = [
         executables: &["node", "nodejs"],
         version_prefix: "v",
         works_from: [16, 14], // `scheduler` of `node:timers/promises`
-        supported_from: "18",
+        supported_from: "26",
         website: "https://nodejs.org",
     },
     Runtime {
@@ -61,8 +61,8 @@ static RUNTIMES: [Runtime; 3] = [
         name: "Rust",
         executables: &["cargo"],
         version_prefix: "cargo ",
-        works_from: [1, 63], // `Mutex::new` in a static
-        supported_from: "1.63",
+        works_from: [1, 100], // `rust-version` in the starters' manifest
+        supported_from: "1.100",
         website: "https://rustup.rs",
     },
 ];

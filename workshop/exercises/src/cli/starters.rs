@@ -136,7 +136,8 @@ fn files(language: Language, lang: Lang) -> Vec<(String, String)> {
 /// Returns a `Cargo.toml` with one binary for each exercise.
 fn cargo_manifest() -> String {
     // With its own `[workspace]`, the folder can be inside another project.
-    let package = "[package]\nname = \"exercises\"\nversion = \"0.1.0\"\nedition = \"2021\"\n\n[workspace]\n";
+    let package = "[package]\nname = \"exercises\"\nversion = \"0.1.0\"\nedition = \"2024\"\n\
+                   rust-version = \"1.100\"\n\n[workspace]\n";
     let mut manifest = package.to_owned();
     for Exercise { file, .. } in &EXERCISES {
         manifest += &format!("\n[[bin]]\nname = \"{file}\"\npath = \"{file}.rs\"\n");

@@ -104,7 +104,7 @@ fn the_helper_loads_if_the_clock_is_read_only_as_in_node_18() {
 #[test]
 fn without_node_the_judge_says_what_to_install() {
     let folder = Folder::new();
-    for (lang, advice) in [("en", "Install Node.js 18+"), ("es", "Instala Node.js 18+")] {
+    for (lang, advice) in [("en", "Install Node.js 26+"), ("es", "Instala Node.js 26+")] {
         let mut judge = folder.command(&format!("1 --lang {lang} -- node 01-race.mjs"));
         Run::capture(judge.env("PATH", folder.path("."))).shows(COULD_NOT_RUN, advice);
     }

@@ -26,8 +26,8 @@ fn init_and_the_judge_name_an_old_version_the_needed_one_and_the_ways_to_continu
     // message names them.
     let cases = [
         ("python", "python3", "Python 3.6.15", "Python 3.6.15", "Python 3.8"),
-        ("javascript", "node", "v12.22.6", "Node.js 12.22.6", "Node.js 18"),
-        ("rust", "cargo", "cargo 1.62.1 (a748cf5a3 2022-06-08)", "Rust 1.62.1", "Rust 1.63"),
+        ("javascript", "node", "v12.22.6", "Node.js 12.22.6", "Node.js 26"),
+        ("rust", "cargo", "cargo 1.62.1 (a748cf5a3 2022-06-08)", "Rust 1.62.1", "Rust 1.100"),
     ];
 
     for (language, executable, version, installed, required) in cases {
@@ -55,7 +55,7 @@ fn a_version_that_works_or_cannot_be_read_is_not_blamed() {
         ("python", "python3", "pyenv 2.3.1"),
         ("python", "python3", ""),
         ("javascript", "node", "v16.14.2"),
-        ("rust", "cargo", "cargo 1.63.0"),
+        ("rust", "cargo", "cargo 1.100.1"),
         ("rust", "cargo", "cargo 1.100.0-nightly"),
     ];
 

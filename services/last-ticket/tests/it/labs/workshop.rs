@@ -285,7 +285,7 @@ async fn an_old_runtime_is_named_before_the_first_step_and_blocks_nothing() {
         learner.enter("l", "→").await;
 
         let exercise = learner.enter("exercise 1", no_blame).await;
-        for text in ["Node.js 12.22.6", "Node.js 18", "--language python", "docker compose run"] {
+        for text in ["Node.js 12.22.6", "Node.js 26", "--language python", "docker compose run"] {
             assert!(note.contains(text), "{text}:\n{note}\n{exercise}");
             assert!(exercise.contains(text), "{text}:\n{note}\n{exercise}");
         }
