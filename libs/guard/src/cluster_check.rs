@@ -13,9 +13,10 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use lock_client::ClientConfig;
+use reqwest::header::{AUTHORIZATION, HeaderValue};
 use serde_json::Value;
 use service_db::{Agreement, Db, Proposal};
-use service_kit::{input::http_url, response_body};
+use service_kit::{Secret, bearer, input::http_url, response_body};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -142,7 +143,7 @@ struct Checker {
     http: reqwest::Client,
     /// Member URLs, starting with the one that most recently responded.
     urls: Vec<String>,
-    token: Option<String>,
+    authorization: Option<HeaderValue>,
     /// The low 32 bits of the cluster id, which are random. Kept while no member responds.
     cluster_id: Option<i32>,
     shop: Option<ShopRun>,
@@ -159,9 +160,10 @@ impl Checker {
             http = http.tls_certs_only([]);
         }
 
-        let token = cluster.token.clone();
+        let token = cluster.token.as_deref().and_then(Secret::new);
+        let authorization = token.as_ref().map(bearer::authorization).transpose()?;
         let agreement = Agreement::of(db);
-        Ok(Self { http: http.build()?, urls, token, cluster_id: None, shop, agreement })
+        Ok(Self { http: http.build()?, urls, authorization, cluster_id: None, shop, agreement })
     }
 
     /// Checks in an endless loop, and publishes each verdict.
@@ -209,8 +211,8 @@ impl Checker {
         let mut requests = Vec::new();
         for (index, url) in self.urls.iter().enumerate() {
             let mut request = self.http.get(format!("{url}/v1/cluster"));
-            if let Some(token) = &self.token {
-                request = request.bearer_auth(token);
+            if let Some(value) = &self.authorization {
+                request = request.header(AUTHORIZATION, value);
             }
             requests.push(async move { Some((index, request_cluster_id(request).await?)) });
         }

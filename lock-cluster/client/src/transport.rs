@@ -63,7 +63,7 @@ pub(crate) struct CallOutcome {
 #[derive(Debug)]
 pub(crate) struct Transport {
     http: Client,
-    token: Option<String>,
+    authorization: Option<header::HeaderValue>,
     has_batching_delay: bool,
     /// The configured members and the known leader. Waiting calls watch it for a leader change.
     nodes: watch::Sender<Nodes>,
@@ -82,13 +82,10 @@ impl Transport {
         if urls.is_empty() {
             return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one member"));
         }
-        if config.token.as_deref().is_some_and(|token| header::HeaderValue::from_str(token).is_err()) {
-            let detail = "the token has a line break or another control character, so it cannot be sent";
-            return Err(LockError::invalid("invalid-token", detail));
-        }
+        let authorization = config.token.as_deref().map(authorization).transpose()?;
         Ok(Self {
             http: http::client()?,
-            token: config.token.clone(),
+            authorization,
             has_batching_delay: false,
             nodes: watch::Sender::new(Nodes::new(urls)),
             pipes: Mutex::default(),
@@ -236,8 +233,8 @@ impl Transport {
     /// Builds an HTTP request, with the bearer token if there is one.
     pub(crate) fn request(&self, method: Method, url: &str) -> RequestBuilder {
         let request = self.http.request(method, url);
-        match &self.token {
-            Some(token) => request.bearer_auth(token),
+        match &self.authorization {
+            Some(value) => request.header(header::AUTHORIZATION, value),
             None => request,
         }
     }
@@ -330,6 +327,15 @@ impl Transport {
             Ok(connected.map(|connection| Pipe::new(connection, liveness, reconnect)))
         }
     }
+}
+
+/// Returns the `Authorization` header. It is made from bytes, because a token need not be ASCII.
+fn authorization(token: &str) -> Result<header::HeaderValue, LockError> {
+    let detail = "the token has a line break or another control character, so it cannot be sent";
+    let value = header::HeaderValue::try_from(format!("Bearer {token}").into_bytes());
+    let mut value = value.map_err(|_| LockError::invalid("invalid-token", detail))?;
+    value.set_sensitive(true);
+    Ok(value)
 }
 
 /// Parses a member URL. A bare `HOST:PORT` gets the scheme `http`.

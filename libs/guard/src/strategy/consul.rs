@@ -21,10 +21,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reqwest::{Method, Response, StatusCode};
+use reqwest::{Method, Response, StatusCode, header::AUTHORIZATION};
 use serde_json::{Value, json};
 use service_kit::peer::{causes, shared_tls_client_builder};
-use service_kit::{Secret, input, response_body};
+use service_kit::{Secret, bearer, input, response_body};
 use ticketing_types::Strategy;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
@@ -118,7 +118,8 @@ impl Consul {
             request = request.json(body);
         }
         if let Some(token) = token {
-            request = request.bearer_auth(token.expose());
+            request = request
+                .header(AUTHORIZATION, bearer::authorization(token).map_err(|error| error.to_string())?);
         }
         request.send().await.map_err(|error| causes(&error))
     }

@@ -13,7 +13,8 @@ use crate::{Problem, Secret};
 /// # Errors
 /// The token has characters that are not allowed in a header.
 pub fn authorization(token: &Secret) -> anyhow::Result<HeaderValue> {
-    let value = HeaderValue::from_str(&format!("Bearer {}", token.expose()));
+    // As bytes, because a string must be ASCII. That also rules out reqwest's `bearer_auth`.
+    let value = HeaderValue::try_from(format!("Bearer {}", token.expose()).into_bytes());
     let mut value = value.context("the token contains characters that are not allowed in an HTTP header")?;
     value.set_sensitive(true);
     Ok(value)

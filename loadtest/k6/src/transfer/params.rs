@@ -176,7 +176,7 @@ fn insert_header(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(),
     // The value may be a secret, so the error leaves it out.
     let invalid_header = || RequestError::other(format!("invalid header {name:?}"));
     let name = HeaderName::try_from(name).map_err(|_| invalid_header())?;
-    let value = HeaderValue::from_str(value.trim_matches(' ')).map_err(|_| invalid_header())?;
+    let value = HeaderValue::from_bytes(value.trim_matches(' ').as_bytes()).map_err(|_| invalid_header())?;
     headers.try_insert(name, value).map_err(RequestError::other)?;
     Ok(())
 }

@@ -90,7 +90,10 @@ async fn echo(
         match name.as_str() {
             "status" => status = value.parse().unwrap(),
             "ms" => tokio::time::sleep(Duration::from_millis(value.parse().unwrap())).await,
-            _ => _ = headers.append(HeaderName::try_from(name).unwrap(), value.parse().unwrap()),
+            _ => {
+                _ = headers
+                    .append(HeaderName::try_from(name).unwrap(), value.into_bytes().try_into().unwrap())
+            }
         }
     }
 

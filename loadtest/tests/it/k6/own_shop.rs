@@ -69,10 +69,10 @@ async fn a_shop_that_is_down_fails_also_under_k6() {
 async fn variables_set_the_body_and_the_headers_of_each_buyer() {
     // The same headers, as a JSON object, a JSON array, lines, and lines with escaped line breaks.
     let cases = [
-        r#"{"X-User": "u:{buyer}", "Content-Type": "a/b", "Cookie": "a=1", "Cookie": "b=2"}"#,
-        r#"["X-User: u:{buyer}", "Content-Type: a/b", "Cookie: a=1; b=2"]"#,
-        "X-User: u:{buyer}\r\ncontent-type:a/b\nCookie: a=1\ncookie: b=2\n",
-        r"X-User: u:{buyer}\r\nContent-Type: a/b\nCookie: a=1; b=2\n",
+        r#"{"X-User": "ü:{buyer}", "Content-Type": "a/b", "Cookie": "a=1", "Cookie": "b=2"}"#,
+        r#"["X-User: ü:{buyer}", "Content-Type: a/b", "Cookie: a=1; b=2"]"#,
+        "X-User: ü:{buyer}\r\ncontent-type:a/b\nCookie: a=1\ncookie: b=2\n",
+        r"X-User: ü:{buyer}\r\nContent-Type: a/b\nCookie: a=1; b=2\n",
     ];
 
     for_each_concurrent(cases, async |headers| {
@@ -91,8 +91,8 @@ async fn variables_set_the_body_and_the_headers_of_each_buyer() {
         for Request { headers, body, .. } in requests.iter() {
             let (buyer, key) = body.split_once('/').unwrap();
             let sent = ["x-user", "idempotency-key", "content-type", "cookie"]
-                .map(|name| headers[name].to_str().unwrap());
-            assert_eq!(sent, [&format!("u:{buyer}"), key, "a/b", "a=1; b=2"]);
+                .map(|name| str::from_utf8(headers[name].as_bytes()).unwrap());
+            assert_eq!(sent, [&format!("ü:{buyer}"), key, "a/b", "a=1; b=2"]);
         }
     })
     .await;

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::support::AllInOne;
 use crate::support::client::{ApiClient, BEFORE_HOLDS_EXPIRE, assert_audit_passes, local_url, send_retrying};
 
-const TOKEN: &str = "what-the-clients-say";
+const TOKEN: &str = "la-contraseña-de-los-clientes";
 
 fn token() -> Secret {
     Secret::new(TOKEN).unwrap()
@@ -50,7 +50,7 @@ async fn the_shop_uses_the_lock_client_token_and_does_not_expose_it() {
                     request = request.json(body);
                 }
                 if let Some(token) = token {
-                    request = request.bearer_auth(token);
+                    request = request.header("authorization", format!("Bearer {token}").into_bytes());
                 }
                 request
             };

@@ -118,7 +118,7 @@ impl Layers {
 
 /// Adds [`SERVED_BY`]. An existing value stays, so a proxied response still names the upstream instance.
 pub(super) fn served_by(instance: &str) -> SetResponseHeaderLayer<HeaderValue> {
-    let name = HeaderValue::from_str(instance).unwrap_or(HeaderValue::from_static("unnamed"));
+    let name = HeaderValue::from_bytes(instance.as_bytes()).unwrap_or(HeaderValue::from_static("unnamed"));
     SetResponseHeaderLayer::if_not_present(SERVED_BY, name)
 }
 
