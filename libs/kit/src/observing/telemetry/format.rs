@@ -16,6 +16,7 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::{JsonFields, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
+use unicode_normalization::char::is_combining_mark;
 
 use super::rate_limit::{Kind, RateLimiter, Source};
 
@@ -216,8 +217,11 @@ fn quote(value: &str) -> String {
     }
     // Unlike `{:?}`, this keeps combining marks, which scripts such as Devanagari need. An apostrophe needs
     // no escape inside double quotes.
-    let escaped = value.escape_debug().to_string().replace("\\'", "'");
-    format!("\"{escaped}\"")
+    let mut quoted = String::from('"');
+    for c in value.chars() {
+        if c == '\'' || is_combining_mark(c) { quoted.push(c) } else { quoted.extend(c.escape_debug()) }
+    }
+    quoted + "\""
 }
 
 /// Escapes control characters, so that a message stays on one line.
