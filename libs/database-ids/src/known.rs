@@ -51,9 +51,10 @@ impl Known {
     }
 
     /// Returns the start of this database that a partner remembers, if the rows lack it. Another instance may
-    /// have just added it, so only rows that were read after the partner's header arrived prove a loss.
+    /// have just added it, so only rows that were read after the partner's header arrived prove a loss. The
+    /// rows of another database prove nothing.
     pub(crate) fn missing_start(&self, partner: &Ids) -> Option<StartId> {
-        partner.start_of(self.ids.own).filter(|start| self.lacks(*start))
+        partner.start_of(self.ids.own).filter(|start| !self.is_replaced && self.lacks(*start))
     }
 
     fn lacks(&self, start: StartId) -> bool {
@@ -97,5 +98,25 @@ impl Known {
         });
         let latest = self.own_starts.iter().chain(lost).map(|start| start.number).max().unwrap_or(0);
         StartId::random(self.ids.own, latest.saturating_add(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::id::Service;
+
+    #[test]
+    fn a_start_is_missing_only_from_rows_of_this_database() {
+        let own = DatabaseId::random(Service::Checkout);
+        let start = StartId::random(own, 1);
+        let partner = Ids { starts: vec![start], ..Ids::new(DatabaseId::random(Service::Billing)) };
+        let mut known = Known::new(own, Vec::new());
+
+        known.update(&Rows { databases: vec![own], starts: Vec::new() });
+        assert_eq!(known.missing_start(&partner), Some(start));
+
+        known.update(&Rows::default());
+        assert_eq!(known.missing_start(&partner), None);
     }
 }

@@ -175,9 +175,9 @@ impl fmt::Display for Mismatch {
             ),
             Self::Loss { cause, setting } => write!(
                 f,
-                "{cause}, {RISK}. First check the database URL of every instance. If all are right, {RESTORE}. \
-                 If they are right and you have no backup, give up the lost records: restart all services \
-                 with ACCEPT_DATABASES={setting}"
+                "{cause}, {RISK}. First check the database URL of every instance. If all are right, \
+                 {RESTORE}. If they are right and you have no backup, give up the lost records: restart all \
+                 services with ACCEPT_DATABASES={setting}"
             ),
         }
     }

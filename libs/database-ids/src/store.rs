@@ -64,8 +64,7 @@ pub(crate) async fn add(db: &Db, additions: &Additions) -> sqlx::Result<()> {
         on conflict (service) do update set id = excluded.id where database_id.id in ($2, $3)";
     const ADD_START: &str =
         "insert into database_start (id, database_id, number) values ($1, $2, $3) on conflict do nothing";
-    const DELETE_STARTS: &str = "delete from database_start
-        where (database_id = $1 and number <= $2) or database_id not in (select id from database_id)";
+    const DELETE_STARTS: &str = "delete from database_start where database_id = $1 and number <= $2";
 
     db.write(|mut tx| async move {
         for (id, previous) in &additions.databases {
