@@ -7,7 +7,7 @@ use lock_core::Command;
 use lock_node::Batching;
 use openraft::AsyncRuntime;
 
-use super::{POLL_INTERVAL, open_session, start_nodes, start_nodes_at};
+use super::{POLL_INTERVAL, open_session, start_nodes_at};
 use crate::cluster::Member;
 use crate::runtime::{JoinHandle, Scope, SimRt, true_ns};
 use crate::site::{Endpoint, Site, client_endpoint};
@@ -133,8 +133,12 @@ pub fn unanswered_leader(seed: u64) -> Option<Duration> {
 /// clients open a session, one after the other. Returns how many of them stayed alive for three TTLs.
 pub fn surviving_sessions<const N: usize>(seed: u64, ttl: Duration, round_trips_ms: [u64; N]) -> [u32; N] {
     SimRt::with_seed(seed).block_on(async {
-        let (world, leader) = start_nodes(seed, NODES).await;
+        // In one rack, the simulation may use single requests, which time out at these round trips.
+        let round_trips = NODE_PAIRS.map(|pair| (pair, Duration::from_millis(1))).into();
+        let (world, leader) = start_nodes_at(Site { round_trips, ..Site::default() }, seed, NODES).await;
         let others: Vec<_> = world.node_ids().filter(|id| *id != leader.id()).collect();
+        // The others can elect a leader only after they have received the membership.
+        SimRt::sleep(IDLE_TIME).await;
         world.network.partition(&[leader.id()], &others);
 
         let mut clients = (1..).map(client_endpoint);

@@ -25,6 +25,7 @@ use crate::trace::Trace;
 use crate::world::World;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const SESSION_OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 const FIRST_ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Starts nodes without clients, and waits for a leader.
@@ -51,7 +52,8 @@ async fn open_session(world: &World, client: Endpoint, ttl: Duration) -> Arc<Ses
     let caller = Arc::new(Caller::new(world.network.clone(), client, world.node_count(), seed));
     let ttl = TtlMs::new(ttl.as_millis() as u64).expect("within the limits");
     let acknowledges = true;
-    let give_up = || false;
+    let give_up_at = world.elapsed() + SESSION_OPEN_TIMEOUT;
+    let give_up = || world.elapsed() > give_up_at;
     let session = Session::open(caller, world.recorder.clone(), ttl, acknowledges, give_up).await;
-    session.expect("the client retries until the session is open")
+    session.unwrap_or_else(|| panic!("no session opens: {:?}", world.statuses()))
 }

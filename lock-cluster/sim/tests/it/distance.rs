@@ -89,12 +89,13 @@ fn a_leader_whose_answers_are_all_too_late_is_replaced() {
     assert_fails_over(NEAR, FAST_DISKS, Loss::Far(Duration::from_millis(1_020)), 6_000);
 }
 
-/// A session's open and its first keep-alive need one commit each, within one TTL.
+/// A session's open and its first keep-alive need one commit each, within one TTL. A commit takes one round
+/// trip, or two if it waits for earlier ones. So a round trip below a quarter of the TTL suffices.
 #[test]
-fn sessions_are_lost_only_while_a_commit_takes_half_the_ttl() {
+fn sessions_are_lost_while_a_commit_takes_half_the_ttl_and_survive_afterwards() {
     let last_seed = if thorough::enabled!() { 10 } else { 1 };
     for seed in 1..=last_seed {
-        let survivors = surviving_sessions(seed, Duration::from_secs(1), [400, 500, 400]);
+        let survivors = surviving_sessions(seed, Duration::from_secs(1), [200, 500, 200]);
         assert_eq!(survivors, [3, 0, 3], "seed {seed}");
     }
 }
