@@ -11,7 +11,7 @@ const HEIGHT = 84;
 const SEAT_WIDTH = 92;
 const SEATS_MAX = 20;
 
-/** @type {(stock: Record<STATES[number] | "capacity", number>) => SVGElement} */
+/** @type {(stock: Record<(typeof STATES)[number] | "capacity", number>) => SVGElement} */
 export function drawStock({ capacity, sold, held, available, oversold }) {
   const counts = { sold: Math.min(sold, capacity), held, available: Math.max(available, 0), oversold };
   const all = Object.values(counts).reduce((sum, count) => sum + count);

@@ -54,6 +54,7 @@ export const PROBLEMS = {
   "vote-closed": "La votación está cerrada.",
   "round-running": "Ya hay una ronda en curso. Espera a que termine.",
   "audit-too-large": "El evento tiene demasiadas compras para una auditoría.",
+  "records-damaged": "Hay registros dañados, y podrían ocultar un cobro.",
   "too-many-audits": `Hay otras auditorías en curso. ${RETRY}`,
   "instances-unavailable": `Algunas instancias no respondieron. ${RETRY}`,
   "checkout-unavailable": "El servicio de compras no responde.",
