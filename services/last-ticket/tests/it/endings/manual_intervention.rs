@@ -10,8 +10,7 @@ use super::{COMPLETION_TIMEOUT, Purchase, says_nothing_was_done};
 use crate::support::client::{ApiClient, send_retrying};
 use crate::support::deployment::{Deployment, Topology};
 
-/// Backs up a service's SQLite database, and returns the copy's URL. Unlike a new database, the shop accepts
-/// it later, because it has the same id.
+/// Backs up a service's SQLite database, and returns the copy's URL.
 async fn back_up(deployment: &Deployment, service: &str) -> String {
     let copy = deployment.database("backup");
     let mut original = SqliteConnection::connect(&deployment.database(service)).await.unwrap();
@@ -19,6 +18,15 @@ async fn back_up(deployment: &Deployment, service: &str) -> String {
     vacuum.execute(&mut original).await.unwrap();
     original.close().await.unwrap();
     copy
+}
+
+/// Copies the start ids, as if no instance had started since the backup. The shop cannot detect such a copy.
+async fn copy_start_ids(from: &str, to: &str) {
+    const COPY: &str =
+        "attach $1 as other; insert or ignore into database_start select * from other.database_start";
+    let mut target = SqliteConnection::connect(to).await.unwrap();
+    sqlx::query(COPY).bind(from.strip_prefix("sqlite://").unwrap()).execute(&mut target).await.unwrap();
+    target.close().await.unwrap();
 }
 
 /// Waits until the purchase asks for an operator's decision, and returns it.
@@ -41,6 +49,10 @@ async fn a_cancellation_that_billing_rejects_needs_an_operator_and_finishes_afte
     // Billing is restored from the backup, and so does not know the payment.
     let billing_instances = [("billing", 1), ("billing", 2)];
     for instance in billing_instances {
+        deployment.kill(instance).await;
+    }
+    copy_start_ids(&deployment.database("billing"), &backup).await;
+    for instance in billing_instances {
         deployment.restart_with(instance, "--database-url", &backup).await;
     }
     api.cancel(&id).await.is(202);
@@ -62,6 +74,9 @@ async fn a_cancellation_that_billing_rejects_needs_an_operator_and_finishes_afte
     // The repair: billing restarts with its original database.
     for instance in billing_instances {
         deployment.kill(instance).await;
+    }
+    copy_start_ids(&backup, &deployment.database("billing")).await;
+    for instance in billing_instances {
         deployment.restart(instance).await;
     }
     let finished = purchase.finish(api).await;
@@ -87,6 +102,7 @@ async fn a_purchase_with_a_lost_authorization_finishes_after_a_manual_void() {
     // The short lock wait timeout can cause 503s.
     let buyer_task = tokio::spawn(testkit::retry_provoked(request, says_nothing_was_done));
     breakpoint.reached_by(1).await;
+    copy_start_ids(&deployment.database("gateway"), &backup).await;
     deployment.restart_with(("gateway", 1), "--database-url", &backup).await;
     breakpoint.release().await;
     buyer_task.await.unwrap();

@@ -108,9 +108,11 @@ impl Deployment {
         self.running.get_mut(&name).unwrap().ready(DEADLINE).await;
     }
 
-    /// Kills a process, and restarts it with a different value for `flag`.
+    /// Kills a process if it runs, and restarts it with a different value for `flag`.
     pub(crate) async fn restart_with(&mut self, name: ProcessName, flag: &str, value: &str) {
-        self.kill(name).await;
+        if self.running.contains_key(&name) {
+            self.kill(name).await;
+        }
 
         let original = self.command(name);
         let original = original.as_std();
