@@ -197,13 +197,17 @@ async fn a_shop_whose_files_cannot_grow_is_not_ready() {
     let _shop = program::start_with_file_size_limit(dir.path(), &ports).await;
     let event = api.event("limit", 1000).await;
 
-    // Buy until a file reaches the size limit.
+    // Buy until a file reaches the size limit. That can interrupt a purchase after it has had an effect, once
+    // for each of the four databases.
+    let mut interrupted = 0;
     for buyer in 0..1000 {
         let reply = buy(&api, &event, &format!("buyer-{buyer}"), "atomic").await;
-        if reply.status != 201 {
-            assert_ne!(reply.slug(), "outcome-unknown");
-            break;
+        match reply.status {
+            201 => {}
+            503 if reply.slug() == "database-busy" => break,
+            _ => interrupted += 1,
         }
+        assert!(interrupted <= 4, "no buyer is told that nothing was done: {reply:?}");
     }
 
     eventually(DEADLINE, "not ready", async || (api.get("/readyz").await.status == 503).then_some(())).await;
