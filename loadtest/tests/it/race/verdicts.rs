@@ -163,7 +163,7 @@ fn assert_claims_are_true(shop: &Shop, spec: ShopSpec, status: Option<i32>, outp
             assert!(!has_violation, "false pass: {context}");
             assert_ne!(spec.trouble, Trouble::LimitsRate, "pass behind a rate limit: {context}");
             // A shop that checks a named seat first rejects every repeat, which is allowed.
-            // A queued order is no ticket yet, so "sold out" may be true, and the output must name that gap.
+            // A queued order is not yet a ticket, so "sold out" may be true. The output must name that gap.
             let is_untested =
                 spec.trouble == Trouble::Queues && has_phrase(output, "(no repeat showed its ticket)");
             let may_deny = spec.has_named_seats || is_untested;

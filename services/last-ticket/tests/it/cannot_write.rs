@@ -207,7 +207,7 @@ async fn a_shop_whose_files_cannot_grow_is_not_ready() {
             503 if reply.slug() == "database-busy" => break,
             _ => interrupted += 1,
         }
-        assert!(interrupted <= 4, "no buyer is told that nothing was done: {reply:?}");
+        assert!(interrupted <= 4, "no response says that nothing was done: {reply:?}");
     }
 
     eventually(DEADLINE, "not ready", async || (api.get("/readyz").await.status == 503).then_some(())).await;
