@@ -74,8 +74,9 @@ def free_port():
 @pytest.mark.parametrize(
     ("key_of", "status", "verdict", "charges"),
     [
-        (str, 0, "A lost payment reply causes no extra charge", 20),
-        (lambda id: str(uuid.uuid4()), 1, "retried with another Idempotency-Key", 21),
+        (str, 0, "A lost payment reply causes no extra charge", [20]),
+        # The lost reply causes one extra charge, and each of the five double clicks can cause another.
+        (lambda id: str(uuid.uuid4()), 1, "retried with another Idempotency-Key", range(21, 27)),
     ],
     ids=["as in the manual", "with a fresh key"],
 )
@@ -110,5 +111,8 @@ def test_the_shop_passes_only_with_the_key_of_the_manual(db, key_of, status, ver
             [os.environ["LOADTEST"], "race", shop_url, *flags], capture_output=True, text=True, timeout=600
         )
 
-    assert (ran.returncode, len(intents), stock(db)) == (status, charges, [(0, 20)]), ran.stdout + ran.stderr
-    assert verdict in " ".join(ran.stdout.split())
+    output = " ".join(ran.stdout.split())
+    assert (ran.returncode, stock(db)) == (status, [(0, 20)]), ran.stdout + ran.stderr
+    assert len(intents) in charges, output
+    assert f"kept {len(intents)} charges" in output
+    assert verdict in output
