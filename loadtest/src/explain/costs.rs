@@ -5,9 +5,9 @@ use service_kit::Machine;
 use ticketing_types::plural;
 
 use super::caveats::{Caveats, list};
-use super::comparison::damage::range;
 use super::explanation::{Explanation, truncate_reason};
 use crate::measurements::build_profiles::Profiles;
+use crate::measurements::cell::range;
 use crate::measurements::costs::{Cost, Costs, RoundCost};
 use crate::measurements::stats::time;
 use crate::measurements::surroundings::Surroundings;

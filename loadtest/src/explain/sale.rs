@@ -208,7 +208,9 @@ impl AuditedSale<'_> {
             });
             settings.dedup();
         }
-        if settings.iter().any(|flag| flag.ends_with(Strategy::RaftUnfenced.name())) {
+        if (self.has_seat_race() && self.plan.strategy == Strategy::RaftUnfenced)
+            || (self.has_charge_race() && self.plan.charge_strategy() == ChargeStrategy::RaftUnfenced)
+        {
             reasons
                 .push("A holder had lost its lock, and only a write check could have stopped it.".to_owned());
         }

@@ -4,8 +4,10 @@
 //! other modules. `surroundings` records faults and outages that the run did not cause.
 
 pub(crate) mod build_profiles;
+pub(crate) mod cell;
 pub(crate) mod comparison;
 pub(crate) mod costs;
+pub(crate) mod experiment_report;
 pub(crate) mod lateness;
 pub(crate) mod stats;
 pub(crate) mod surroundings;

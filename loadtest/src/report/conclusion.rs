@@ -7,6 +7,7 @@ use goose_k6::junit::{self, Case, CaseResult};
 use ticketing_types::plural;
 
 use super::colors::Colors;
+use super::markdown::{self, escape};
 use super::wrap::{rows, wrap};
 use crate::explain::conclusion::Conclusion;
 use crate::explain::explanation::Explanation;
@@ -99,31 +100,23 @@ impl Conclusion {
         let mut text = String::new();
         if let Some(Explanation { happened, warnings, why, .. }) = &self.explanation {
             let details = [warnings.as_slice(), why].concat().join(" ");
-            text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&details));
+            text += &format!("**{}** {}\n\n", escape(happened), escape(&details));
         }
         if let Some(next) = self.explanation.as_ref().and_then(Explanation::next) {
-            // An indented block needs no escapes.
-            text += &format!(
-                "{}:\n\n    {}\n\n",
-                markdown_cell(&next.purpose),
-                next.command.replace('\n', "\n    ")
-            );
+            text += &format!("{}:\n\n{}\n", escape(&next.purpose), markdown::code(&next.command));
         }
         text += &format!("**Result: {}.** {} {}\n", self.headline(), self.reason, self.day_and_time());
 
-        if !self.checks.is_empty() {
-            text += "\n## Thresholds\n\n| Rule | Observed | Result |\n| ---- | -------: | ------ |\n";
-        }
-        for Check { rule, verdict, observed, .. } in &self.checks {
+        let rows = self.checks.iter().map(|Check { rule, verdict, observed, .. }| {
             let bold = if verdict.is_problem() { "**" } else { "" };
-            text += &format!(
-                "| {} | {} | {bold}{}{bold} |\n",
-                markdown_cell(rule),
-                markdown_cell(observed),
-                word(verdict)
-            );
-        }
-        text
+            vec![escape(rule), escape(observed), format!("{bold}{}{bold}", word(verdict))]
+        });
+        text + &markdown::section(
+            "Thresholds",
+            &["Rule", "Observed", "Result"],
+            1..2,
+            &rows.collect::<Vec<_>>(),
+        )
     }
 
     /// Renders the result and all checks as an HTML fragment.
@@ -193,14 +186,4 @@ impl Explanation {
 /// Returns a verdict in capitals, as headlines and tables show it.
 fn word(verdict: &Verdict) -> String {
     verdict.name().to_uppercase()
-}
-
-/// Escapes characters that would end a Markdown table cell or be read as markup.
-pub(crate) fn markdown_cell(text: &str) -> String {
-    let escape = |c| match c {
-        '\n' | '\r' => " ".to_owned(),
-        '\\' | '<' | '>' | '|' | '`' | '*' | '_' | '[' | ']' | '&' | '~' | '$' => format!("\\{c}"),
-        c => c.to_string(),
-    };
-    text.chars().map(escape).collect()
 }

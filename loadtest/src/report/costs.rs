@@ -5,12 +5,12 @@ use serde_json::json;
 
 use super::charts::bars::Chart;
 use super::colors::Colors;
-use super::conclusion::markdown_cell;
+use super::markdown::{self, escape};
 use super::reserved_files::{Format, ReportFile, with_result};
 use super::style::{class_of, sheet};
 use super::wrap::WIDTH;
-use crate::explain::comparison::damage::range;
 use crate::explain::conclusion::Conclusion;
+use crate::measurements::cell::range;
 use crate::measurements::costs::{Cost, Costs};
 use crate::measurements::stats::time;
 
@@ -56,19 +56,17 @@ impl Costs {
     }
 
     fn markdown(&self, conclusion: &Conclusion) -> String {
-        let row =
-            |cells: [String; 7]| format!("| {} |\n", cells.map(|cell| markdown_cell(&cell)).join(" | "));
-        let mut table = row(HEADERS.map(str::to_owned)) + "| --- | --- | ---: | ---: | ---: | ---: | --- |\n";
-        table.extend(self.strategies.iter().map(|cost| row(cost.cells())));
+        let rows: Vec<_> =
+            self.strategies.iter().map(|cost| cost.cells().map(|it| escape(&it)).into()).collect();
+        let headers = HEADERS.map(escape);
+        let table = markdown::table(&headers.each_ref().map(String::as_str), 2..6, &rows);
 
         let mut paragraphs = vec![table.trim_end().to_owned()];
         if let Some(explanation) = &conclusion.explanation {
-            paragraphs.insert(0, markdown_cell(&explanation.happened));
-            paragraphs.push(markdown_cell(&[&explanation.warnings[..], &explanation.why].concat().join(" ")));
+            paragraphs.insert(0, escape(&explanation.happened));
+            paragraphs.push(escape(&[&explanation.warnings[..], &explanation.why].concat().join(" ")));
         }
-        // An indented block needs no escapes.
-        paragraphs
-            .extend([format!("    {}", self.command.replace('\n', "\n    ")), markdown_cell(&self.settings)]);
+        paragraphs.extend([markdown::code(&self.command).trim_end().to_owned(), escape(&self.settings)]);
         paragraphs.push(Conclusion { explanation: None, ..conclusion.clone() }.markdown());
         paragraphs.join("\n\n")
     }
@@ -85,7 +83,7 @@ impl Cost {
         [
             self.strategy.to_string(),
             self.strategy.summary().to_owned(),
-            or_dash(Some(oversold.map_or("?".to_owned(), |counts| range(counts.into_iter())))),
+            or_dash(Some(oversold.map_or("?".to_owned(), |counts| range(counts).to_string()))),
             or_dash(self.ticket_ms.map(|ms| time(ms.p50))),
             or_dash(self.ticket_ms.map(|ms| format!("{} ({low}–{high})", time(ms.p99)))),
             or_dash(Some(self.unserved.to_string())),

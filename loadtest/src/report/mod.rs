@@ -13,6 +13,7 @@
 //! | `conclusion` | renders the verdict and its explanation |
 //! | `colors` | highlights a summary in a terminal |
 //! | `host_path` | maps a path in a container to the host |
+//! | `markdown` | renders Markdown's tables and escapes |
 //! | `style` | provides the style sheet |
 //! | `wrap` | wraps text for the terminal |
 
@@ -24,6 +25,7 @@ mod costs;
 pub(crate) mod goose_files;
 mod host_path;
 pub(crate) mod last_complete;
+mod markdown;
 pub(crate) mod reserved_files;
 mod scoreboard;
 mod single_run;

@@ -11,10 +11,11 @@ use buyers::{RoundReport, SideReport, Verdict};
 use ticketing_types::plural;
 
 use super::charts::marks::{Marks, Shape};
+use super::style::class_of;
 use crate::explain::caveats::{DOUBLE_CHARGES, LAST_SEAT};
-use crate::explain::comparison::damage::is_protected;
 use crate::explain::conclusion::Conclusion;
-use crate::measurements::comparison::{ExperimentReport, side_name};
+use crate::measurements::cell::{Cell, range};
+use crate::measurements::experiment_report::{ExperimentReport, is_protected, side_name};
 use crate::measurements::stats::TicketStats;
 
 /// One experiment's cards.
@@ -52,9 +53,9 @@ pub(super) fn of_comparison(experiments: &[ExperimentReport]) -> Vec<Row> {
     for (subject, candidates) in [("Seats", about_seats), ("Cards", about_charges)] {
         // Prefer a failed experiment, so that another one's green 0 cannot hide it.
         let shown =
-            candidates.iter().min_by_key(|report| (report.verdict() != Verdict::Fail, report.name as u8));
+            candidates.iter().min_by_key(|report| (report.verdict != Verdict::Fail, report.name as u8));
         if let Some(report) = shown {
-            rows.push(Row { subject, scenario: report.scenario.clone(), cards: report.cards() });
+            rows.push(Row { subject, scenario: report.scenario.clone(), cards: cards(report) });
         }
     }
     rows
@@ -68,24 +69,27 @@ pub(super) fn of_sale(tickets: &TicketStats, conclusion: &Conclusion) -> Vec<Car
     let is_untested = |name| {
         conclusion.explanation.iter().flat_map(|explanation| &explanation.untested).any(|gap| gap == name)
     };
-    let format_damage = |damage: i64, races: usize, name| match damage {
-        0 if is_unknown => Verdict::Unknown.name().to_owned(),
+    let cell = |damage: i64, races: usize, name| match damage {
+        0 if is_unknown => Cell { count: None, verdict: Verdict::Unknown },
         // Also check `races`, because older reports do not list untested cases.
-        0 if races == 0 || is_untested(name) => Verdict::Untested.name().to_owned(),
-        _ => damage.to_string(),
+        0 if races == 0 || is_untested(name) => Cell { count: None, verdict: Verdict::Untested },
+        _ => Cell {
+            count: Some(range([damage])),
+            verdict: if damage > 0 { Verdict::Damage } else { Verdict::Pass },
+        },
     };
 
     let offered = tickets.sold_but_offered;
     let mut seat_card = if oversold == 0 && offered > 0 {
-        Card::new("Seats", offered.to_string(), "sold seat", " still on offer")
+        Card::new("Seats", cell(offered, tickets.contested, LAST_SEAT), "sold seat", " still on offer")
     } else {
-        Card::new("Seats", format_damage(oversold, tickets.contested, LAST_SEAT), "seat", " oversold")
+        Card::new("Seats", cell(oversold, tickets.contested, LAST_SEAT), "seat", " oversold")
     };
     seat_card.draw_seats(tickets.seats, sold, oversold, offered);
 
     let extra = tickets.double_charged.unwrap_or(0);
     let mut charge_card =
-        Card::new("Cards", format_damage(extra, tickets.double_clicks, DOUBLE_CHARGES), "extra charge", "");
+        Card::new("Cards", cell(extra, tickets.double_clicks, DOUBLE_CHARGES), "extra charge", "");
     // The count omits a double click whose requests did not overlap, or found no seat.
     charge_card.lines.push(match tickets.double_clicks {
         0 => "no double click tested this protection".to_owned(),
@@ -95,93 +99,85 @@ pub(super) fn of_sale(tickets: &TicketStats, conclusion: &Conclusion) -> Vec<Car
     vec![seat_card, charge_card]
 }
 
-impl ExperimentReport {
-    /// Returns cards for the unprotected side and the most informative protected side.
-    fn cards(&self) -> Vec<Card> {
-        let (unprotected, protected): (Vec<_>, Vec<_>) =
-            self.sides.iter().partition(|side| side.setting == self.name.unprotected());
-        let rank = |side: &&SideReport| {
-            let has_failed = side.verdict == Verdict::Fail;
-            // The write check would prevent damage even with a broken lock, so the lock alone is stronger
-            // evidence.
-            let passed_with_lock_alone = side.setting == "raft-unfenced" && is_protected(side);
+/// Returns cards for the unprotected side and the most informative protected side.
+fn cards(report: &ExperimentReport) -> Vec<Card> {
+    let (unprotected, protected): (Vec<_>, Vec<_>) =
+        report.sides.iter().partition(|side| side.setting == report.name.unprotected());
+    let rank = |side: &&SideReport| {
+        let has_failed = side.verdict == Verdict::Fail;
+        // The write check would prevent damage even with a broken lock, so the lock alone is stronger
+        // evidence.
+        let passed_with_lock_alone = side.setting == "raft-unfenced" && is_protected(side);
 
-            // The lowest rank wins, and `false` sorts first.
-            (!has_failed, !passed_with_lock_alone, side.setting != "raft", !side.name.never_oversells())
-        };
-        let shown = unprotected.into_iter().chain(protected.into_iter().min_by_key(rank));
-        shown.map(|side| self.card(side)).collect()
+        // The lowest rank wins, and `false` sorts first.
+        (!has_failed, !passed_with_lock_alone, side.setting != "raft", !side.name.never_oversells())
+    };
+    let shown = unprotected.into_iter().chain(protected.into_iter().min_by_key(rank));
+    shown.map(|side| card(report, side)).collect()
+}
+
+/// Builds one side's card, whose pictogram shows its worst round.
+fn card(report: &ExperimentReport, side: &SideReport) -> Card {
+    let title = match side.setting {
+        "none" => "Without protection".to_owned(),
+        "raft-unfenced" => "With the lock alone".to_owned(),
+        "raft" => "With the lock and check".to_owned(),
+        "atomic" | "unique" => format!("With a {}", side_name(side.setting)),
+        _ => format!("With {}", side_name(side.setting)),
+    };
+    let cell = report.cell(side);
+    let mut card = if report.name.is_about_seats() {
+        Card::new(&title, cell, "seat", " oversold")
+    } else {
+        Card::new(&title, cell, "extra charge", "")
+    };
+    if side.verdict == Verdict::Fail {
+        card.title += ": an invariant was violated";
     }
 
-    /// Builds one side's card, whose pictogram shows its worst round.
-    fn card(&self, side: &SideReport) -> Card {
-        let title = match side.setting {
-            "none" => "Without protection".to_owned(),
-            "raft-unfenced" => "With the lock alone".to_owned(),
-            "raft" => "With the lock and check".to_owned(),
-            "atomic" | "unique" => format!("With a {}", side_name(side.setting)),
-            _ => format!("With {}", side_name(side.setting)),
-        };
-        let count = self.count(side).unwrap_or_else(|| side.verdict.name().to_owned());
-        let mut card = if self.name.is_about_seats() {
-            Card::new(&title, count, "seat", " oversold")
-        } else {
-            Card::new(&title, count, "extra charge", "")
-        };
-        if side.verdict == Verdict::Fail {
-            card.title += ": an invariant was violated";
+    let rounds = &side.rounds;
+    let worst = rounds.iter().filter(|round| round.is_counted()).max_by_key(|round| report.damage(round));
+    if let Some(round) = worst.filter(|_| cell.count.is_some() || cell.verdict != Verdict::Unknown) {
+        draw(report, &mut card, round);
+        if rounds.len() > 1 {
+            card.lines.push(format!("in the worst of {} rounds", rounds.len()));
         }
-
-        let rounds = &side.rounds;
-        let worst = rounds.iter().filter(|round| round.is_counted()).max_by_key(|round| self.damage(round));
-        if let Some(round) = worst.filter(|_| card.count != Verdict::Unknown.name()) {
-            self.draw(&mut card, round);
-            if rounds.len() > 1 {
-                card.lines.push(format!("in the worst of {} rounds", rounds.len()));
-            }
-        }
-
-        if self.has_other_damage(side) {
-            card.lines.push("but the shop's records are wrong".to_owned());
-        }
-        match side.unserved() {
-            0 => {}
-            count => card.lines.push(format!("{} not served", plural(count, "buyer"))),
-        }
-        card
     }
 
-    /// Adds a round's counts and pictogram to `card`.
-    fn draw(&self, card: &mut Card, round: &RoundReport) {
-        // Size both sides' pictograms for the worst round, so that they share a scale.
-        let damage_max = self.rounds().map(|round| self.damage(round)).max().unwrap_or(0);
-        if self.name.is_about_seats() {
-            card.slots = round.capacity + damage_max;
-            card.draw_seats(round.capacity, round.sold, round.oversold, 0);
-        } else {
-            let buyers = round.account.with_ticket;
-            card.slots = round.buyers + damage_max;
-            card.lines.push(format!("{} got a ticket", plural(buyers, "buyer")));
-            card.draw_charges(buyers.cast_signed(), round.double_charged);
-        }
+    if report.has_other_damage(side) {
+        card.lines.push("but the shop's records are wrong".to_owned());
+    }
+    match side.unserved() {
+        0 => {}
+        count => card.lines.push(format!("{} not served", plural(count, "buyer"))),
+    }
+    card
+}
+
+/// Adds a round's counts and pictogram to `card`.
+fn draw(report: &ExperimentReport, card: &mut Card, round: &RoundReport) {
+    // Size both sides' pictograms for the worst round, so that they share a scale.
+    let damage_max = report.rounds().map(|round| report.damage(round)).max().unwrap_or(0);
+    if report.name.is_about_seats() {
+        card.slots = round.capacity + damage_max;
+        card.draw_seats(round.capacity, round.sold, round.oversold, 0);
+    } else {
+        let buyers = round.account.with_ticket;
+        card.slots = round.buyers + damage_max;
+        card.lines.push(format!("{} got a ticket", plural(buyers, "buyer")));
+        card.draw_charges(buyers.cast_signed(), round.double_charged);
     }
 }
 
 impl Card {
     /// Creates a card whose unit is `noun`, pluralized if needed, followed by `suffix`.
-    fn new(title: &str, count: String, noun: &str, suffix: &str) -> Self {
-        let unit = match count.as_str() {
-            "1" => format!("{noun}{suffix}"),
-            count if count.starts_with(|c: char| c.is_ascii_digit()) => format!("{noun}s{suffix}"),
-            _ => String::new(),
+    fn new(title: &str, cell: Cell, noun: &str, suffix: &str) -> Self {
+        let (count, unit) = match cell.count {
+            Some(count) if count.is_one() => (count.to_string(), format!("{noun}{suffix}")),
+            Some(count) => (count.to_string(), format!("{noun}s{suffix}")),
+            None => (cell.verdict.name().to_owned(), String::new()),
         };
-        Self {
-            title: title.to_owned(),
-            css_class: super::style::class_of(&count),
-            count,
-            unit,
-            ..Self::default()
-        }
+        Self { title: title.to_owned(), count, unit, css_class: class_of(cell.tone()), ..Self::default() }
     }
 
     fn draw_seats(&mut self, seats: i64, sold: i64, oversold: i64, sold_but_offered: i64) {

@@ -1,7 +1,10 @@
 //! The style sheet of all HTML reports. It has the colours and the font of the shop's web page.
 
+use std::borrow::Borrow;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use buyers::Verdict;
 
 const REPORT_CSS: &str = include_str!("../../templates/report.css");
 
@@ -15,15 +18,12 @@ pub(super) fn sheet() -> String {
     format!("{REPORT_CSS}{credit}\n{}", font_faces.concat())
 }
 
-/// Returns the CSS class for a table cell with a verdict or a damage count, such as oversold seats. The class
-/// `open` marks an inconclusive result, and "–" (not run) gets none.
-pub(super) fn class_of(cell: &str) -> &'static str {
-    match cell {
-        "0" | "pass" => "good",
-        "–" => "",
-        "damage" => "bad",
-        _ if cell.ends_with("fail") || cell.starts_with(|c: char| c.is_ascii_digit()) => "bad",
-        _ => "open",
+/// Returns the CSS class that colors a verdict. `open` marks an inconclusive one.
+pub(super) fn class_of(verdict: impl Borrow<Verdict>) -> &'static str {
+    match verdict.borrow() {
+        Verdict::Pass => "good",
+        Verdict::Damage | Verdict::Fail => "bad",
+        Verdict::Skipped | Verdict::Untested | Verdict::Incomplete | Verdict::Unknown => "open",
     }
 }
 

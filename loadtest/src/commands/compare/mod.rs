@@ -20,12 +20,15 @@ use ticketing_types::plural;
 
 use self::progress_meter::ProgressMeter;
 use self::rounds::Rounds;
+#[cfg(test)]
+pub(crate) use self::rounds::judge_experiment;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::explain::comparison::suggestion::cost_command;
 use crate::explain::conclusion::Conclusion;
 use crate::measurements::build_profiles::Profiles;
-use crate::measurements::comparison::{Comparison, ExperimentReport};
+use crate::measurements::comparison::Comparison;
+use crate::measurements::experiment_report::ExperimentReport;
 use crate::measurements::surroundings::Surroundings;
 use crate::measurements::timeline::Timeline;
 use crate::plan::round_plans;

@@ -12,8 +12,8 @@ use buyers::{
 
 use super::progress_meter::ProgressMeter;
 use crate::cli::CompareArgs;
-use crate::experiment::{Experiment, Method};
-use crate::measurements::comparison::ExperimentReport;
+use crate::experiment::{Experiment, Method, Subject};
+use crate::measurements::experiment_report::ExperimentReport;
 use crate::measurements::timeline::Timeline;
 use crate::measurements::traffic::Curve;
 use crate::plan::round_plans;
@@ -65,23 +65,14 @@ impl Rounds<'_> {
             Method::Burst => timelines = self.send_bursts(&mut sides).await?,
         }
 
-        let control = judge::Control { rates: traffic.as_ref().map(Curve::rates), ..experiment.control() };
         let sides = sides.into_iter().map(|Side { setting, plan, rounds, unavailable }| judge::Side {
             setting,
             strategy: plan.strategy,
             rounds,
             unavailable,
         });
-        let report = ExperimentReport {
-            name: experiment,
-            scenario: round_plans::scenario(experiment, args),
-            differs: experiment.differs(),
-            same: round_plans::shared_settings(experiment, args),
-            sides: judge::sides(sides.collect(), Some(control)),
-            has_chosen_sides: round_plans::has_chosen_sides(experiment, args),
-            failover,
-            traffic,
-        };
+        let report =
+            ExperimentReport { failover, ..judge_experiment(experiment, args, sides.collect(), traffic) };
         Ok((report, timelines))
     }
 
@@ -209,5 +200,28 @@ impl Rounds<'_> {
             self.meter.finish_round("round 1/1", side.setting, side.rounds.first());
         }
         Ok(())
+    }
+}
+
+/// Has the judge assess an experiment's sides, whose verdicts are printed as soon as it ends.
+pub(crate) fn judge_experiment(
+    experiment: Experiment,
+    args: &CompareArgs,
+    sides: Vec<judge::Side>,
+    traffic: Option<Curve>,
+) -> ExperimentReport {
+    let control = judge::Control { rates: traffic.as_ref().map(Curve::rates), ..experiment.control() };
+    let sides = judge::sides(sides, Some(control));
+    ExperimentReport {
+        name: experiment,
+        scenario: round_plans::scenario(experiment, args),
+        differs: experiment.differs(),
+        same: round_plans::shared_settings(experiment, args),
+        verdict: judge::experiment(&sides),
+        sides,
+        has_injected_delay: experiment.subject() == Subject::SeatStrategy && args.widen_ms > 0,
+        has_chosen_sides: round_plans::has_chosen_sides(experiment, args),
+        failover: None,
+        traffic,
     }
 }

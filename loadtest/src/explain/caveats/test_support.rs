@@ -8,13 +8,16 @@ use rand::rngs::StdRng;
 use serde_json::json;
 use ticketing_types::Strategy;
 
-use crate::cli::{Args, CommandLine};
+use crate::cli::{Args, CommandLine, CompareArgs};
+use crate::compare::judge_experiment;
 use crate::experiment::Experiment;
 use crate::explain::conclusion::Conclusion;
 use crate::explain::explanation::Explanation;
 use crate::measurements::build_profiles::Profiles;
-use crate::measurements::comparison::{Comparison, ExperimentReport};
+use crate::measurements::comparison::Comparison;
+use crate::measurements::experiment_report::ExperimentReport;
 use crate::measurements::surroundings::Surroundings;
+use crate::plan::round_plans;
 
 /// The responses to failed requests, and the words that must explain each.
 const CAUSES: [(&str, &str); 5] = [
@@ -91,19 +94,19 @@ pub(crate) fn with_verdict(round: RoundReport, verdict: Verdict) -> RoundReport 
     RoundReport { verdict, protections, ..round }
 }
 
-/// Judges an experiment's sides, each with the rounds that `rounds` returns for its setting and plan.
-pub(crate) fn judge_sides(
+/// Judges an experiment, whose sides have the rounds that `rounds` returns for their setting and plan.
+pub(crate) fn judged(
     name: Experiment,
-    sides: Vec<(&'static str, Plan)>,
+    args: &CompareArgs,
     mut rounds: impl FnMut(&str, &Plan) -> Vec<RoundReport>,
-) -> Vec<SideReport> {
+) -> ExperimentReport {
     let side = |(setting, plan): (_, Plan)| Side {
         setting,
         strategy: plan.strategy,
         rounds: rounds(setting, &plan),
         unavailable: None,
     };
-    judge::sides(sides.into_iter().map(side).collect(), Some(name.control()))
+    judge_experiment(name, args, round_plans::sides(name, args).into_iter().map(side).collect(), None)
 }
 
 /// Marks some served buyers as having retried after responses with these labels.

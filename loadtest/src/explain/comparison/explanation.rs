@@ -8,13 +8,13 @@
 use buyers::{Account, Verdict};
 use ticketing_types::{Strategy, plural};
 
-use super::damage::is_protected;
 use super::opening_sentence::{damage_in_numbers, database_result};
 use crate::cli::CommandLine;
 use crate::experiment::{Experiment, Method};
 use crate::explain::caveats::{Caveats, Retries, list};
 use crate::explain::explanation::Explanation;
-use crate::measurements::comparison::{Comparison, ExperimentReport};
+use crate::measurements::comparison::Comparison;
+use crate::measurements::experiment_report::{ExperimentReport, is_protected};
 
 /// Maximum experiments that a sentence lists by name. More are easier to read in the table.
 const NAMED_EXPERIMENTS_MAX: usize = 2;
@@ -24,7 +24,7 @@ impl Comparison {
     pub(crate) fn caveats(&self) -> Caveats {
         let mut caveats = Caveats {
             surroundings: self.surroundings.clone(),
-            untested: self.experiments.iter().filter_map(ExperimentReport::gap).collect(),
+            untested: self.experiments.iter().filter_map(super::gaps::gap).collect(),
             is_debug_build: self.profiles.is_debug_shop(),
             ..Caveats::default()
         };
@@ -32,8 +32,8 @@ impl Comparison {
             for round in experiment.rounds() {
                 caveats.add_buyers_of(round);
             }
-            caveats.has_injected_delay |= experiment.has_injected_delay();
-            caveats.retries.extend(experiment.retries());
+            caveats.has_injected_delay |= experiment.has_injected_delay;
+            caveats.retries.extend(retries(experiment));
 
             // `lost-reply` provokes such charges on purpose, so they need no warning there.
             let by_retries = experiment.rounds().map(|round| round.charged_by_retries).sum();
@@ -48,7 +48,7 @@ impl Comparison {
     pub(crate) fn explanation(&self, caveats: &Caveats, command_line: &CommandLine) -> Explanation {
         // `traffic` has its own explanation, unless it failed or could not run.
         let has_curve =
-            |report: &&ExperimentReport| report.traffic.is_some() && report.verdict() != Verdict::Fail;
+            |report: &&ExperimentReport| report.traffic.is_some() && report.verdict != Verdict::Fail;
         let (traffic, others): (Vec<_>, Vec<_>) = self.experiments.iter().partition(has_curve);
 
         let mut sentences = Vec::new();
@@ -57,7 +57,7 @@ impl Comparison {
         if !others.is_empty() {
             sentences.push(describe_outcome(&others));
         }
-        if !others.iter().any(|report| report.verdict().is_problem()) {
+        if !others.iter().any(|report| report.verdict.is_problem()) {
             // The opening is never shortened, so it must leave room for the caveats.
             let is_smooth = caveats.warnings().is_empty() && caveats.untested.is_empty();
             let place = if is_smooth { &mut sentences } else { &mut reasons };
@@ -65,7 +65,7 @@ impl Comparison {
             reasons.extend(lessons(&others));
         }
         let mut remarks = Vec::from_iter(describe_served(caveats));
-        remarks.extend(others.iter().filter_map(|report| report.describe_elections()));
+        remarks.extend(others.iter().filter_map(|report| describe_elections(report)));
 
         for report in traffic {
             let Some(curve) = &report.traffic else { continue };
@@ -102,7 +102,7 @@ fn describe_served(caveats: &Caveats) -> Option<String> {
 /// Writes the opening of the explanation. A failure or a missing result takes precedence over the damage.
 fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
     let name_experiments_with = |state| {
-        let found = experiments.iter().filter(|report| report.verdict() == state);
+        let found = experiments.iter().filter(|report| report.verdict == state);
         let names: Vec<_> = found.map(|report| format!("\"{}\"", report.scenario)).collect();
         match names.len() {
             0 => None,
@@ -117,13 +117,13 @@ fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
     if let Some(unknown) = name_experiments_with(Verdict::Unknown) {
         return format!("This run cannot say whether the protection works in {unknown}.");
     }
-    if experiments.iter().all(|report| report.verdict() == Verdict::Skipped) {
+    if experiments.iter().all(|report| report.verdict == Verdict::Skipped) {
         return "The shop cannot run any of these experiments.".to_owned();
     }
 
     let damage = damage_in_numbers(experiments).unwrap_or_else(|| describe_no_damage(experiments));
     let is_partly_tested = |report: &&ExperimentReport| {
-        report.verdict() == Verdict::Untested && report.sides.iter().any(is_protected)
+        report.verdict == Verdict::Untested && report.sides.iter().any(is_protected)
     };
     match name_experiments_with(Verdict::Untested) {
         Some(_) if experiments.iter().any(is_partly_tested) => {
@@ -136,7 +136,7 @@ fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
 
 /// Describes a run without damage, mentioning only the kinds that its experiments measured.
 fn describe_no_damage(experiments: &[&ExperimentReport]) -> String {
-    let not_skipped = || experiments.iter().filter(|report| report.verdict() != Verdict::Skipped);
+    let not_skipped = || experiments.iter().filter(|report| report.verdict != Verdict::Skipped);
     let mut kinds = Vec::new();
     if not_skipped().any(|report| report.name.is_about_seats()) {
         let has_oversold = not_skipped().flat_map(|report| report.rounds()).any(|round| round.oversold > 0);
@@ -175,7 +175,7 @@ fn lessons(experiments: &[&ExperimentReport]) -> Vec<String> {
         experiment.damaged_sides().find(|side| side.setting == setting).map(|side| experiment.cell(side))
     };
     if experiments.iter().any(|report| damage_of(report, "raft-unfenced").is_some()) {
-        let remedy = match experiments.iter().find_map(|report| report.refused_late_writes()) {
+        let remedy = match experiments.iter().find_map(|report| refused_late_writes(report)) {
             Some(count) => format!("The check can: it refused {}.", plural(count, "write")),
             None => "Only a write check can.".to_owned(),
         };
@@ -191,46 +191,39 @@ fn lessons(experiments: &[&ExperimentReport]) -> Vec<String> {
     lessons
 }
 
-impl ExperimentReport {
-    fn has_injected_delay(&self) -> bool {
-        // A fault is recorded as text, in the form `POINT=delay=TIME` for a delay.
-        self.rounds().flat_map(|round| &round.fault).any(|fault| fault.contains("=delay="))
-    }
+/// Counts the writes that the check refused in `paused-holder`, if that side passed and has the count.
+fn refused_late_writes(report: &ExperimentReport) -> Option<u64> {
+    let side = report.side(Strategy::Raft.name())?;
+    let count = *side.rounds.first()?.refused_writes.get(report.name.service())?;
+    (report.name.method() == Method::Pause && is_protected(side) && count > 0).then_some(count)
+}
 
-    /// Counts the writes that the check refused in `paused-holder`, if that side passed and has the count.
-    fn refused_late_writes(&self) -> Option<u64> {
-        let side = self.side(Strategy::Raft.name())?;
-        let count = *side.rounds.first()?.refused_writes.get(self.name.service())?;
-        (self.name.method() == Method::Pause && is_protected(side) && count > 0).then_some(count)
+/// Counts the served buyers who had to retry, if there are any.
+fn retries(report: &ExperimentReport) -> Option<Retries> {
+    let mut account = Account::default();
+    for round in report.rounds() {
+        account.add(&round.account);
     }
-
-    /// Counts the served buyers who had to retry, if there are any.
-    fn retries(&self) -> Option<Retries> {
-        let mut account = Account::default();
-        for round in self.rounds() {
-            account.add(&round.account);
+    let injected = match report.name {
+        Experiment::LeaderFails => "a partition",
+        Experiment::PausedHolder => "a pause",
+        Experiment::LostReply => "lost replies",
+        Experiment::DeliveredTwice => "duplicates",
+        Experiment::LastTickets | Experiment::DoubleClick | Experiment::Traffic => {
+            if report.has_injected_delay { "a delay" } else { "no fault" }
         }
-        let injected = match self.name {
-            Experiment::LeaderFails => "a partition",
-            Experiment::PausedHolder => "a pause",
-            Experiment::LostReply => "lost replies",
-            Experiment::DeliveredTwice => "duplicates",
-            Experiment::LastTickets | Experiment::DoubleClick | Experiment::Traffic => {
-                if self.has_injected_delay() { "a delay" } else { "no fault" }
-            }
-        };
-        (account.served_after_retry() > 0).then(|| Retries {
-            by_label: account.retried,
-            scenario: self.scenario.clone(),
-            injected,
-        })
-    }
+    };
+    (account.served_after_retry() > 0).then(|| Retries {
+        by_label: account.retried,
+        scenario: report.scenario.clone(),
+        injected,
+    })
+}
 
-    /// Says what a leader election did to sales and to a held lock, if this experiment showed either.
-    fn describe_elections(&self) -> Option<String> {
-        let pause = self.longest_pause_s().map(|seconds| format!("sales paused for {seconds:.1} s"));
-        let lock = self.surviving_lock().map(|_| "a held lock kept its holder and token".to_owned());
-        let results: Vec<_> = pause.into_iter().chain(lock).collect();
-        (!results.is_empty()).then(|| format!("When the leader failed, {}.", results.join(", and ")))
-    }
+/// Says what a leader election did to sales and to a held lock, if this experiment showed either.
+fn describe_elections(report: &ExperimentReport) -> Option<String> {
+    let pause = report.longest_pause_s().map(|seconds| format!("sales paused for {seconds:.1} s"));
+    let lock = report.surviving_lock().map(|_| "a held lock kept its holder and token".to_owned());
+    let results: Vec<_> = pause.into_iter().chain(lock).collect();
+    (!results.is_empty()).then(|| format!("When the leader failed, {}.", results.join(", and ")))
 }

@@ -8,9 +8,8 @@
 use buyers::{RoundReport, Verdict};
 use ticketing_types::{PaymentKey, Strategy, plural};
 
-use super::damage::is_protected;
 use crate::experiment::{Experiment, Subject};
-use crate::measurements::comparison::{ExperimentReport, side_name};
+use crate::measurements::experiment_report::{ExperimentReport, is_protected, side_name};
 
 /// An experiment's result in prose.
 pub(crate) struct Finding {
@@ -72,124 +71,145 @@ impl Experiment {
     }
 }
 
-impl ExperimentReport {
-    /// Puts the experiment's verdict into words.
-    pub(crate) fn finding(&self) -> Finding {
-        if let Some(curve) = &self.traffic {
-            return curve.finding(self);
-        }
-
-        let sentence = match (self.verdict(), self.lesson()) {
-            (Verdict::Skipped, _) => {
-                let answer = "This experiment was skipped, because the shop cannot run it.".to_owned();
-                return Finding { answer, short: "the shop cannot run it".to_owned() };
-            }
-            (Verdict::Pass, Some(lesson)) => return lesson,
-            (Verdict::Pass | Verdict::Damage, _) => "These settings do not answer the whole question.",
-            (Verdict::Fail, _) => "A protection that should work failed.",
-            (Verdict::Unknown | Verdict::Incomplete, _) => "This run cannot say.",
-            (Verdict::Untested, _) if self.sides.iter().any(is_protected) => "Not every side was tested.",
-            (Verdict::Untested, _) => "This run did not test the protection.",
-        };
-        let short = self.list_results();
-        let first_word = if self.name.is_about_seats() { "Seats" } else { "The" };
-        Finding { answer: format!("{sentence} {first_word} {short}."), short }
+/// Puts the experiment's verdict into words.
+pub(crate) fn finding(report: &ExperimentReport) -> Finding {
+    if let Some(curve) = &report.traffic {
+        return curve.finding(report);
     }
 
-    /// Lists the sides' table cells, as in "oversold: 900 with no protection, 0 with lock alone".
-    fn list_results(&self) -> String {
-        let sides: Vec<_> = self
-            .sides
-            .iter()
-            .map(|side| format!("{} with {}", self.cell(side), side_name(side.setting)))
-            .collect();
-        let damage = if self.name.is_about_seats() { "oversold" } else { "extra charges" };
-        let mut text = format!("{damage}: {}", sides.join(", "));
-
-        if self.failover.is_some()
-            && let Some(round) = self.sides[0].rounds.first()
-        {
-            if let Some(seconds) = self.longest_pause_s() {
-                text += &format!("; sales paused for {seconds:.1} s");
-            }
-            text += &format!("; {}", describe_served(round));
+    let sentence = match (report.verdict, lesson(report)) {
+        (Verdict::Skipped, _) => {
+            let answer = "This experiment was skipped, because the shop cannot run it.".to_owned();
+            return Finding { answer, short: "the shop cannot run it".to_owned() };
         }
-        text
+        (Verdict::Pass, Some(lesson)) => return lesson,
+        (Verdict::Pass | Verdict::Damage, _) => "These settings do not answer the whole question.",
+        (Verdict::Fail, _) => "A protection that should work failed.",
+        (Verdict::Unknown | Verdict::Incomplete, _) => "This run cannot say.",
+        (Verdict::Untested, _) if report.sides.iter().any(is_protected) => "Not every side was tested.",
+        (Verdict::Untested, _) => "This run did not test the protection.",
+    };
+    let short = list_results(report);
+    let first_word = if report.name.is_about_seats() { "Seats" } else { "The" };
+    Finding { answer: format!("{sentence} {first_word} {short}."), short }
+}
+
+/// Lists the sides' table cells, as in "oversold: 900 with no protection, 0 with lock alone".
+fn list_results(report: &ExperimentReport) -> String {
+    let sides: Vec<_> = report
+        .sides
+        .iter()
+        .map(|side| format!("{} with {}", report.cell(side), side_name(side.setting)))
+        .collect();
+    let damage = if report.name.is_about_seats() { "oversold" } else { "extra charges" };
+    let mut text = format!("{damage}: {}", sides.join(", "));
+
+    if report.failover.is_some()
+        && let Some(round) = report.sides[0].rounds.first()
+    {
+        if let Some(seconds) = report.longest_pause_s() {
+            text += &format!("; sales paused for {seconds:.1} s");
+        }
+        text += &format!("; {}", describe_served(round));
+    }
+    text
+}
+
+/// Describes how long sales paused, whether all buyers were served, and whether the held lock survived.
+fn failover_lesson(report: &ExperimentReport) -> Option<Finding> {
+    let seconds = report.longest_pause_s()?;
+    let served = describe_served(report.sides.first()?.rounds.first()?);
+    let short = format!("sales paused for {seconds:.1} s; {served}");
+    let sale = format!("after a pause of {seconds:.1} seconds. The sale oversold no seat, and {served}.");
+    if report.surviving_lock().is_none() {
+        let answer = format!("Sales resumed {sale} A held lock was not tested.");
+        return Some(Finding { short, answer });
+    }
+    Some(Finding {
+        short: format!("{short}; a held lock survived"),
+        answer: format!("Yes, {sale} The held lock kept its holder and token, so the rival had to wait."),
+    })
+}
+
+/// Returns the lesson in short and long form, if this run demonstrated it.
+fn lesson(report: &ExperimentReport) -> Option<Finding> {
+    let has_no_damage = |setting| report.side(setting).is_some_and(is_protected);
+    let protection =
+        if report.name.tests_payment_key() { PaymentKey::Stable.name() } else { Strategy::Raft.name() };
+    if !has_no_damage(protection) {
+        return None;
     }
 
-    /// Describes how long sales paused, whether all buyers were served, and whether the held lock survived.
-    fn failover_lesson(&self) -> Option<Finding> {
-        let seconds = self.longest_pause_s()?;
-        let served = describe_served(self.sides.first()?.rounds.first()?);
-        let short = format!("sales paused for {seconds:.1} s; {served}");
-        let sale = format!("after a pause of {seconds:.1} seconds. The sale oversold no seat, and {served}.");
-        if self.surviving_lock().is_none() {
-            let answer = format!("Sales resumed {sale} A held lock was not tested.");
-            return Some(Finding { short, answer });
+    // The write check prevents damage even if the lock is broken, so credit the lock only if it also
+    // passed alone.
+    let is_lock_enough = has_no_damage(Strategy::RaftUnfenced.name());
+    let (lock, prevents) = if is_lock_enough { ("lock", "prevents") } else { ("lock and check", "prevent") };
+    let lock_helps = |prevented: &str| {
+        let short = format!("{}'s {lock} {prevents} {prevented}", report.name.service());
+        let damage = describe_unprotected_damage(report)?;
+        let mut answer = format!("Yes. Without protection, {damage}. With the {lock}, none.");
+        if report.is_database_enough() == Some(true) {
+            answer += &format!(" With a {} instead, none.", side_name(report.name.database_alone()));
         }
-        Some(Finding {
-            short: format!("{short}; a held lock survived"),
-            answer: format!("Yes, {sale} The held lock kept its holder and token, so the rival had to wait."),
-        })
-    }
+        Some(Finding { short, answer })
+    };
 
-    /// Returns the lesson in short and long form, if this run demonstrated it.
-    fn lesson(&self) -> Option<Finding> {
-        let has_no_damage = |setting| self.side(setting).is_some_and(is_protected);
-        let protection =
-            if self.name.tests_payment_key() { PaymentKey::Stable.name() } else { Strategy::Raft.name() };
-        if !has_no_damage(protection) {
-            return None;
-        }
-
-        // The write check prevents damage even if the lock is broken, so credit the lock only if it also
-        // passed alone.
-        let is_lock_enough = has_no_damage(Strategy::RaftUnfenced.name());
-        let (lock, prevents) =
-            if is_lock_enough { ("lock", "prevents") } else { ("lock and check", "prevent") };
-        let lock_helps = |prevented: &str| {
-            let short = format!("{}'s {lock} {prevents} {prevented}", self.name.service());
-            let damage = self.describe_unprotected_damage()?;
-            let mut answer = format!("Yes. Without protection, {damage}. With the {lock}, none.");
-            if self.is_database_enough() == Some(true) {
-                answer += &format!(" With a {} instead, none.", side_name(self.name.database_alone()));
-            }
-            Some(Finding { short, answer })
-        };
-
-        let (short, answer) = match self.name.subject() {
-            Subject::SeatStrategy => return lock_helps("overselling"),
-            Subject::CheckoutLock | Subject::BillingLock => return lock_helps("the second charge"),
-            Subject::GatewayKey => (
-                "no lock helps here; a stable payment key does",
-                format!(
-                    "A stable payment key. This is not a race, so no lock helps. With a new key for each \
-                     attempt, {}. With the same key, none.",
-                    self.describe_unprotected_damage()?
-                ),
+    let (short, answer) = match report.name.subject() {
+        Subject::SeatStrategy => return lock_helps("overselling"),
+        Subject::CheckoutLock | Subject::BillingLock => return lock_helps("the second charge"),
+        Subject::GatewayKey => (
+            "no lock helps here; a stable payment key does",
+            format!(
+                "A stable payment key. This is not a race, so no lock helps. With a new key for each \
+                 attempt, {}. With the same key, none.",
+                describe_unprotected_damage(report)?
             ),
-            Subject::WriteCheck => (
-                "the lock alone is not enough; it needs the check",
-                format!(
-                    "No. With the lock alone, {}. With the check, the database rejected the stale write.",
-                    self.describe_unprotected_damage()?
-                ),
+        ),
+        Subject::WriteCheck => (
+            "the lock alone is not enough; it needs the check",
+            format!(
+                "No. With the lock alone, {}. With the check, the database rejected the stale write.",
+                describe_unprotected_damage(report)?
             ),
-            Subject::Failover => return self.failover_lesson(),
-        };
-        Some(Finding { short: short.to_owned(), answer })
-    }
+        ),
+        Subject::Failover => return failover_lesson(report),
+    };
+    Some(Finding { short: short.to_owned(), answer })
+}
 
-    /// Returns a clause such as "3 seats were oversold", if the unprotected side had damage.
-    fn describe_unprotected_damage(&self) -> Option<String> {
-        let unprotected = self.side(self.name.unprotected()).filter(|side| self.has_damage(side))?;
-        let count = self.cell(unprotected);
-        let (suffix, verb) = if count == "1" { ("", "was") } else { ("s", "were") };
-        if self.name.is_about_seats() {
-            Some(format!("{count} seat{suffix} {verb} oversold"))
-        } else {
-            Some(format!("{count} extra charge{suffix} {verb} made"))
+/// Returns a clause such as "3 seats were oversold", if the unprotected side had damage.
+fn describe_unprotected_damage(report: &ExperimentReport) -> Option<String> {
+    let unprotected = report.side(report.name.unprotected()).filter(|side| report.has_damage(side))?;
+    let count = report.cell(unprotected).count?;
+    let (suffix, verb) = if count.is_one() { ("", "was") } else { ("s", "were") };
+    if report.name.is_about_seats() {
+        Some(format!("{count} seat{suffix} {verb} oversold"))
+    } else {
+        Some(format!("{count} extra charge{suffix} {verb} made"))
+    }
+}
+
+/// Says in prose what differs between the sides, and what they share.
+pub(crate) fn description(report: &ExperimentReport) -> String {
+    let text = format!("What differs: {}. The same on all sides: {}.", report.differs, report.same);
+    let has_side = |strategy: Strategy| report.sides.iter().any(|side| side.setting == strategy.name());
+    match report.name {
+        Experiment::LastTickets if has_side(Strategy::RaftUnfenced) && has_side(Strategy::Raft) => {
+            text + " raft-unfenced is the lock alone; raft also checks the fencing token and the row's \
+                    version."
         }
+        Experiment::LastTickets | Experiment::Traffic if has_side(Strategy::Raft) => {
+            text + " raft is the lock and a check of the fencing token and the row's version."
+        }
+        Experiment::LeaderFails => format!(
+            "raft shows how soon sales resume: {}. raft-unfenced shows whether a held lock survives an \
+             election: 1 seat, charge strategy unique.",
+            report.same
+        ),
+        name if name.tests_charge_lock() && report.side(name.database_alone()).is_some() => {
+            text + " unique replaces the lock with a unique constraint."
+        }
+        _ => text,
     }
 }
 

@@ -2,7 +2,6 @@
 //!
 //! A comparison is a run of `loadtest compare`. Each of its experiments has several variants, called *sides*.
 
-pub(crate) mod damage;
 mod explanation;
 pub(crate) mod finding;
 pub(crate) mod gaps;
@@ -16,7 +15,8 @@ use buyers::judge::{self, Metric, Part, Reading, Threshold};
 use super::conclusion::Conclusion;
 use crate::cli::CommandLine;
 use crate::experiment::Experiment;
-use crate::measurements::comparison::{Comparison, ExperimentReport};
+use crate::measurements::comparison::Comparison;
+use crate::measurements::experiment_report::ExperimentReport;
 
 impl Comparison {
     /// Builds the conclusion. The suggested follow-up is derived from this run's `command_line`.
@@ -25,7 +25,7 @@ impl Comparison {
         let mut thresholds = max_p99_ms.map(|max_ms| self.measure_latencies(max_ms));
         let parts = self.experiments.iter().map(|experiment| Part {
             name: experiment.name.name(),
-            summary: experiment.finding().short,
+            summary: finding::finding(experiment).short,
             sides: &experiment.sides,
             thresholds: thresholds.take().unwrap_or_default(),
         });

@@ -6,10 +6,10 @@
 use buyers::{RoundReport, SideReport};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
 
-use super::damage::{is_protected, range};
 use crate::experiment::Experiment;
 use crate::explain::caveats::list;
-use crate::measurements::comparison::{ExperimentReport, side_name};
+use crate::measurements::cell::{Range, range};
+use crate::measurements::experiment_report::{ExperimentReport, is_protected, side_name};
 
 /// Describes the most basic experiment that has damage, for example: "Without protection, the shop sold 1000
 /// tickets for 100 seats; with the lock, 100."
@@ -22,8 +22,8 @@ pub(super) fn damage_in_numbers(experiments: &[&ExperimentReport]) -> Option<Str
         .min_by_key(|(report, side)| (report.name as u8, side.setting != report.name.unprotected()))?;
 
     Some(capitalize(match experiment.name {
-        Experiment::LastTickets => format!("{}.", experiment.contrast(damaged)),
-        _ => format!("{}: {}.", experiment.scenario, experiment.contrast(damaged)),
+        Experiment::LastTickets => format!("{}.", contrast(experiment, damaged)),
+        _ => format!("{}: {}.", experiment.scenario, contrast(experiment, damaged)),
     }))
 }
 
@@ -47,7 +47,7 @@ pub(super) fn database_result(experiments: &[&ExperimentReport]) -> Option<Strin
     }
 
     let has_other_protection = experiments.iter().any(|report| {
-        report.protected_side().is_some_and(|side| side.setting != report.name.database_alone())
+        protected_side(report).is_some_and(|side| side.setting != report.name.database_alone())
     });
     let also = if has_other_protection { " also" } else { "" };
     let races = if races == 1 { "race" } else { "races" };
@@ -58,50 +58,44 @@ pub(super) fn database_result(experiments: &[&ExperimentReport]) -> Option<Strin
     )))
 }
 
-impl ExperimentReport {
-    /// Describes the `damaged` side and then a protected one, without a capital letter or a full stop.
-    fn contrast(&self, damaged: &SideReport) -> String {
-        let rounds = &damaged.rounds;
-        let counts_tickets = self.name.is_about_seats() && rounds.iter().all(tickets_show_damage);
-        let damage = if counts_tickets {
-            format!(
-                "sold {} for {}",
-                plural(tickets_sold(damaged), "ticket"),
-                plural(rounds[0].capacity, "seat")
-            )
-        } else if self.name.is_about_seats() {
-            format!("oversold {}", plural(self.cell(damaged), "seat"))
-        } else {
-            format!("made {}", plural(self.cell(damaged), "extra charge"))
-        };
+/// Describes the `damaged` side and then a protected one, without a capital letter or a full stop.
+fn contrast(report: &ExperimentReport, damaged: &SideReport) -> String {
+    let rounds = &damaged.rounds;
+    let counts_tickets = report.name.is_about_seats() && rounds.iter().all(tickets_show_damage);
+    let damage = if counts_tickets {
+        format!("sold {} for {}", plural(tickets_sold(damaged), "ticket"), plural(rounds[0].capacity, "seat"))
+    } else if report.name.is_about_seats() {
+        format!("oversold {}", plural(report.cell(damaged), "seat"))
+    } else {
+        format!("made {}", plural(report.cell(damaged), "extra charge"))
+    };
 
-        let mut text = format!("{}, the shop {damage}", self.describe_protection(damaged));
-        if let Some(protected) = self.protected_side() {
-            let count = if counts_tickets { tickets_sold(protected) } else { "none".to_owned() };
-            text += &format!("; {}, {count}", self.describe_protection(protected));
-        }
-        text
+    let mut text = format!("{}, the shop {damage}", describe_protection(report, damaged));
+    if let Some(protected) = protected_side(report) {
+        let count = if counts_tickets { tickets_sold(protected).to_string() } else { "none".to_owned() };
+        text += &format!("; {}, {count}", describe_protection(report, protected));
     }
+    text
+}
 
-    /// Returns a side that was tested and had no damage. The lock alone (`raft-unfenced`) comes first,
-    /// because `raft`'s write check would prevent the damage even with a broken lock.
-    fn protected_side(&self) -> Option<&SideReport> {
-        self.sides.iter().filter(|side| is_protected(side)).min_by_key(|side| {
-            // `false` sorts first, so this prefers the lock alone, then `raft`, then any safe strategy.
-            (side.setting != "raft-unfenced", side.setting != "raft", !side.name.never_oversells())
-        })
-    }
+/// Returns a side that was tested and had no damage. The lock alone (`raft-unfenced`) comes first,
+/// because `raft`'s write check would prevent the damage even with a broken lock.
+fn protected_side(report: &ExperimentReport) -> Option<&SideReport> {
+    report.sides.iter().filter(|side| is_protected(side)).min_by_key(|side| {
+        // `false` sorts first, so this prefers the lock alone, then `raft`, then any safe strategy.
+        (side.setting != "raft-unfenced", side.setting != "raft", !side.name.never_oversells())
+    })
+}
 
-    /// Names a side in a phrase such as "with the lock".
-    fn describe_protection(&self, side: &SideReport) -> String {
-        match side.setting {
-            "none" => "without protection".to_owned(),
-            "raft-unfenced" if self.has_damage(side) => "with the lock alone".to_owned(),
-            "raft-unfenced" => "with the lock".to_owned(),
-            "raft" => "with the lock and check".to_owned(),
-            _ if self.name.tests_payment_key() => format!("with {}", side_name(side.setting)),
-            strategy => format!("with the strategy {strategy}"),
-        }
+/// Names a side in a phrase such as "with the lock".
+fn describe_protection(report: &ExperimentReport, side: &SideReport) -> String {
+    match side.setting {
+        "none" => "without protection".to_owned(),
+        "raft-unfenced" if report.has_damage(side) => "with the lock alone".to_owned(),
+        "raft-unfenced" => "with the lock".to_owned(),
+        "raft" => "with the lock and check".to_owned(),
+        _ if report.name.tests_payment_key() => format!("with {}", side_name(side.setting)),
+        strategy => format!("with the strategy {strategy}"),
     }
 }
 
@@ -117,7 +111,7 @@ fn capitalize(mut text: String) -> String {
     text
 }
 
-/// Formats the range of sold tickets over a side's rounds.
-fn tickets_sold(side: &SideReport) -> String {
+/// Returns the range of sold tickets over a side's rounds.
+fn tickets_sold(side: &SideReport) -> Range {
     range(side.rounds.iter().map(|round| round.sold))
 }

@@ -52,7 +52,7 @@ impl Comparison {
 
     /// Chooses the follow-up for a run without faults, outages or overload.
     fn after_undisturbed_run(&self, line: &CommandLine) -> Option<SuggestedCommand> {
-        let outcomes: Vec<_> = self.experiments.iter().map(|report| report.verdict()).collect();
+        let outcomes: Vec<_> = self.experiments.iter().map(|report| report.verdict).collect();
         let rounds = || self.experiments.iter().flat_map(|report| report.rounds());
 
         let is_held_lock_untested = |round: &RoundReport| {

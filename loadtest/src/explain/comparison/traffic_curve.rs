@@ -4,12 +4,11 @@
 //! [`Point`] per rate. It passes if the shop oversold without the lock (*damage*), but never with it.
 
 use buyers::Verdict;
-use buyers::judge::Rates;
 use ticketing_types::plural;
 
 use super::finding::Finding;
 use crate::explain::caveats::Caveats;
-use crate::measurements::comparison::ExperimentReport;
+use crate::measurements::experiment_report::ExperimentReport;
 use crate::measurements::traffic::{Curve, Estimate, Point};
 
 const FORMULA: &str = "oversold tickets ≈ seats × buyers per second × time from read to write";
@@ -21,7 +20,7 @@ const FORMULA_LIMITS: &str = "The rule is for a write that overwrites the stock,
 impl Curve {
     /// Returns the experiment's overall result. `report` is the report that contains this curve.
     pub(crate) fn finding(&self, report: &ExperimentReport) -> Finding {
-        let outcome = report.verdict();
+        let outcome = report.verdict;
         let mut short = match (outcome, self.first_damage()) {
             (Verdict::Fail, _) => "the lock and check violated an invariant".to_owned(),
             (Verdict::Unknown, _) if has_unknown_round(report) => {
@@ -46,7 +45,7 @@ impl Curve {
     /// Summarizes the result of an experiment that did not fail.
     pub(super) fn describe_outcome(&self, report: &ExperimentReport) -> String {
         let short = self.finding(report).short;
-        match (report.verdict(), self.first_damage()) {
+        match (report.verdict, self.first_damage()) {
             (Verdict::Pass, Some((point, venue_estimate))) => self.describe_damage(point, venue_estimate),
             (Verdict::Untested, None) => {
                 "At the measured rates, the shop oversold nothing, with the lock or without it.".to_owned()
@@ -57,7 +56,7 @@ impl Curve {
 
     /// Returns the reasons that follow [`Self::describe_outcome`] in the summary.
     pub(super) fn explain_outcome(&self, report: &ExperimentReport, caveats: &Caveats) -> Vec<String> {
-        match (report.verdict(), self.first_damage()) {
+        match (report.verdict, self.first_damage()) {
             (Verdict::Pass, Some((point, _))) => self.explain_formula(point, caveats.is_debug_build),
             (Verdict::Untested, None) => {
                 vec![
@@ -80,15 +79,6 @@ impl Curve {
         let rates: Vec<_> =
             self.not_run.iter().copied().chain(unknown).map(|rate| rate.to_string()).collect();
         (!rates.is_empty()).then(|| format!("a rate of {} per second", rates.join(" or ")))
-    }
-
-    /// Counts the rates for the judge.
-    pub(crate) fn rates(&self) -> Rates {
-        Rates {
-            planned: self.points.len() + self.not_run.len(),
-            missed: self.points.len() - self.known().count(),
-            has_damage: self.first_damage().is_some(),
-        }
     }
 
     fn describe_damage(&self, point: &Point, venue_estimate: Estimate) -> String {
@@ -126,17 +116,6 @@ impl Curve {
         }
         lines
     }
-
-    /// Returns the rates at which both sides were measured.
-    pub(crate) fn known(&self) -> impl Iterator<Item = &Point> {
-        self.points.iter().filter(|point| point.is_known())
-    }
-
-    /// Returns the lowest rate with damage, and its oversell estimate for the venue.
-    fn first_damage(&self) -> Option<(&Point, Estimate)> {
-        let estimates = self.known().filter_map(|point| Some((point, point.none.too_many_in_hall?)));
-        estimates.into_iter().find(|(_, venue_estimate)| venue_estimate.mean > 0.0)
-    }
 }
 
 fn has_unknown_round(report: &ExperimentReport) -> bool {
@@ -144,16 +123,6 @@ fn has_unknown_round(report: &ExperimentReport) -> bool {
 }
 
 impl Point {
-    /// Whether the mean gap between arrivals is within the race window. All buyers of a small event then
-    /// race, so a longer window can neither be measured nor do more damage.
-    pub(super) fn is_saturated(&self) -> bool {
-        self.none.race_ms.is_some_and(|ms| f64::from(self.rate) * ms >= 1000.0)
-    }
-
-    fn is_known(&self) -> bool {
-        self.none.unknown.is_none() && self.raft.unknown.is_none()
-    }
-
     fn describe(&self) -> String {
         let too_many = self.none.too_many_per_1000.map_or(0.0, |estimate| estimate.mean);
         format!(
@@ -184,12 +153,13 @@ fn with_separators(number: u64) -> String {
 #[cfg(test)]
 mod tests {
     use buyers::RoundReport;
-    use buyers::judge::{self, Control, Side};
+    use buyers::judge::Side;
     use rand::rngs::StdRng;
     use rand::{RngExt as _, SeedableRng as _};
     use ticketing_types::Strategy;
 
     use super::*;
+    use crate::compare::judge_experiment;
     use crate::experiment::Experiment;
     use crate::explain::caveats::test_support::{self, explanation_of};
     use crate::measurements::traffic::{Measured, Stock};
@@ -209,20 +179,13 @@ mod tests {
         };
         let has_damage = curve.points.iter().any(|point| point.none.oversold_events > Some(0));
         let without_lock = if has_damage { Verdict::Damage } else { Verdict::Untested };
-        let control = Control { rates: Some(curve.rates()), ..Experiment::Traffic.control() };
         let sides = [(Strategy::None, without_lock), (Strategy::Raft, verdict)].map(side);
-        let sides = judge::sides(sides.into(), Some(control));
-        let traffic = Some(curve.clone());
-        ExperimentReport {
-            name: Experiment::Traffic,
-            scenario: String::new(),
-            differs: "",
-            same: String::new(),
-            sides,
-            has_chosen_sides: false,
-            failover: None,
-            traffic,
-        }
+        judge_experiment(
+            Experiment::Traffic,
+            &testkit::parse_flags(["compare"]),
+            sides.into(),
+            Some(curve.clone()),
+        )
     }
 
     #[test]
@@ -302,7 +265,7 @@ mod tests {
                 _ if has_damage => Verdict::Pass,
                 _ => Verdict::Untested,
             };
-            assert_eq!(report.verdict(), expected, "seed {seed}");
+            assert_eq!(report.verdict, expected, "seed {seed}");
 
             let explanation = explanation_of(&[report]);
             assert_eq!(

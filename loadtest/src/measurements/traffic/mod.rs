@@ -9,6 +9,7 @@
 //!
 //! Each rate is measured on two *sides*: one without a lock, and one with the lock and its write check.
 
+mod curve;
 mod estimate;
 mod race_window;
 
@@ -21,6 +22,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde::Serialize;
 use ticketing_types::Strategy;
 
+pub(crate) use self::curve::{Curve, Point};
 pub(crate) use self::estimate::Estimate;
 pub(crate) use self::estimate::Stock;
 use super::lateness::Lateness;
@@ -48,34 +50,6 @@ pub(crate) struct Load {
     pub(crate) buyers_per_s: u32,
     /// Above this p95 latency, the shop counts as overloaded.
     latency_max_ms: f64,
-}
-
-/// The results of the `traffic` experiment at each arrival rate, as serialized in `report.json`.
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct Curve {
-    /// The total load of the shop, in buyers per second.
-    pub load: u32,
-    /// The seats of each event.
-    pub seats: u32,
-    /// The venue size that `too_many_in_hall` assumes.
-    pub hall_seats: u32,
-    /// The results per rate, in ascending order.
-    pub points: Vec<Point>,
-    /// Rates that were skipped, because too many unknown rates had already made the overall result unknown.
-    pub not_run: Vec<u32>,
-}
-
-/// Both sides' results at one arrival rate.
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct Point {
-    /// Buyers per second for one event.
-    pub rate: u32,
-    /// The number of events per side.
-    pub events: u32,
-    /// The side without a lock.
-    pub none: Measured,
-    /// The side with the lock and its check.
-    pub raft: Measured,
 }
 
 /// The result of one side at one rate.

@@ -6,8 +6,8 @@ use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{Strategy, plural};
 
 use super::axis::Axis;
-use crate::measurements::comparison::side_name;
 use crate::measurements::costs::Cost;
+use crate::measurements::experiment_report::side_name;
 use crate::measurements::stats::time;
 
 /// A chart of stacked bars, which `templates/charts.html` renders.

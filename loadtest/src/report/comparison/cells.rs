@@ -4,7 +4,7 @@
 
 use buyers::SideReport;
 
-use crate::explain::comparison::damage::range;
+use crate::measurements::cell::range;
 
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";
@@ -15,7 +15,7 @@ pub(super) fn refused_writes(side: &SideReport, service: &str) -> String {
     let counts: Option<Vec<_>> = side.rounds.iter().map(|round| round.refused_writes.get(service)).collect();
     match counts {
         Some(counts) if counts.is_empty() => NOT_RUN.to_owned(),
-        Some(counts) => range(counts.into_iter().map(|count| count.cast_signed())),
+        Some(counts) => range(counts.into_iter().map(|count| count.cast_signed())).to_string(),
         None => "unknown".to_owned(),
     }
 }

@@ -8,9 +8,10 @@ use service_kit::table_of_numbers;
 
 use super::cells::refused_writes;
 use crate::experiment::Experiment;
-use crate::explain::comparison::damage::range;
+use crate::explain::comparison::finding::description;
 use crate::explain::suggested_command::SuggestedCommand;
-use crate::measurements::comparison::ExperimentReport;
+use crate::measurements::cell::range;
+use crate::measurements::experiment_report::ExperimentReport;
 use crate::report::wrap::wrap;
 
 /// A numeric column in the table of counts.
@@ -50,7 +51,7 @@ pub(crate) fn experiment(report: &ExperimentReport) -> String {
     if let Some(lock) = report.surviving_lock() {
         results += &wrap(&format!("held lock: {lock}"), 2);
     }
-    format!("{}\n{}{results}", report.name.title(), wrap(&report.description(), 0))
+    format!("{}\n{}{results}", report.name.title(), wrap(&description(report), 0))
 }
 
 /// Formats each strategy's counts, verdict reasons, throughput and timings.
@@ -76,7 +77,7 @@ fn counts_table(setting_header: &str, sides: &[SideReport]) -> String {
                 if column.is_audited && !is_counted {
                     row.push("?".to_owned());
                 } else {
-                    row.push(range(report.rounds.iter().map(column.read)));
+                    row.push(range(report.rounds.iter().map(column.read)).to_string());
                 }
             }
         }

@@ -5,12 +5,14 @@
 use askama::Template;
 use buyers::Verdict;
 
-use super::cells::refused_writes;
+use super::cells::{NOT_RUN, refused_writes};
 use super::summary::Summary;
 use crate::experiment::Experiment;
+use crate::explain::comparison::finding::{description, finding};
 use crate::explain::conclusion::Conclusion;
 use crate::explain::suggested_command::SuggestedCommand;
-use crate::measurements::comparison::{Comparison, ExperimentReport, side_name};
+use crate::measurements::comparison::Comparison;
+use crate::measurements::experiment_report::{ExperimentReport, side_name};
 use crate::measurements::timeline::Timeline;
 use crate::report::charts::bars::Chart;
 use crate::report::charts::lines::{Plot, SALES_SHOWN};

@@ -11,8 +11,7 @@ use super::*;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::explain::caveats::test_support::{self, check_summary, count_before, prose};
-use crate::measurements::comparison::ExperimentReport;
-use crate::plan::round_plans;
+use crate::measurements::experiment_report::ExperimentReport;
 use crate::report::scoreboard;
 use crate::report::wrap::rows;
 
@@ -90,25 +89,15 @@ fn random_comparison(seed: u64, args: &CompareArgs) -> Comparison {
     };
     let mut experiments = Vec::new();
     for &name in &args.experiments {
-        let sides = test_support::judge_sides(name, round_plans::sides(name, args), |setting, plan| {
-            match (name, setting) {
-                (Experiment::LeaderFails, "raft-unfenced") => vec![held_lock_round(seed)],
-                _ => random_rounds(rng, name, setting, plan, &problems),
-            }
+        let report = test_support::judged(name, args, |setting, plan| match (name, setting) {
+            (Experiment::LeaderFails, "raft-unfenced") => vec![held_lock_round(seed)],
+            _ => random_rounds(rng, name, setting, plan, &problems),
         });
 
         let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 1300.0 });
-        experiments.push(ExperimentReport {
-            name,
-            scenario: round_plans::scenario(name, args),
-            differs: "",
-            same: String::new(),
-            sides,
-            has_chosen_sides: false,
-            failover: (name == Experiment::LeaderFails)
-                .then(|| Failover { longest_pause, ..Failover::default() }),
-            traffic: None,
-        });
+        let failover =
+            (name == Experiment::LeaderFails).then(|| Failover { longest_pause, ..Failover::default() });
+        experiments.push(ExperimentReport { failover, ..report });
     }
     Comparison { surroundings: test_support::surroundings(rng), ..test_support::comparison(&experiments) }
 }
@@ -153,8 +142,9 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
             by_retries.unsigned_abs()
         );
         for experiment in &comparison.experiments {
-            let lacks_result =
-                |side| ["unknown", "untested", "skipped"].contains(&experiment.cell(side).as_str());
+            let lacks_result = |side| {
+                ["unknown", "untested", "skipped"].contains(&experiment.cell(side).to_string().as_str())
+            };
             let has_gap = experiment.sides.iter().any(lacks_result);
             assert_eq!(conclusion.reason.contains(&experiment.scenario), has_gap, "{text}");
         }

@@ -118,11 +118,11 @@ impl Measured {
     }
 
     fn latency_cell(&self) -> String {
-        self.purchase_ms.map_or(NO_VALUE.to_owned(), |ms| format!("{ms:.1} ms"))
+        self.displayed_ms().map_or(NO_VALUE.to_owned(), |ms| format!("{ms:.1} ms"))
     }
 
-    /// Returns the purchase latency, rounded exactly as in [`Self::latency_cell`].
+    /// Returns the purchase latency, rounded to the one decimal that the table shows.
     fn displayed_ms(&self) -> Option<f64> {
-        format!("{:.1}", self.purchase_ms?).parse().ok()
+        self.purchase_ms.map(|ms| (ms * 10.0).round() / 10.0)
     }
 }

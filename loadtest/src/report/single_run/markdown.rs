@@ -2,8 +2,8 @@
 //! report.
 
 use super::RunReport;
-use crate::measurements::stats::{Column, RequestStats, count, rate, time};
-use crate::report::conclusion::markdown_cell;
+use crate::measurements::stats::{Column, RequestStats, RunStats, count, rate, time};
+use crate::report::markdown::{self, escape};
 
 /// Each column is `(header, accessor, formatter)`.
 const REQUEST_COLUMNS: [Column; 7] = [
@@ -30,14 +30,14 @@ const PERCENTILE_COLUMNS: [Column; 8] = [
 impl RunReport<'_> {
     pub(crate) fn markdown(&self) -> String {
         let stats = self.stats;
-        let mut text = format!("# {}\n\n{}", markdown_cell(&stats.title), self.conclusion.markdown());
+        let mut text = format!("# {}\n\n{}", escape(&stats.title), self.conclusion.markdown());
         if let Some(notes) = self.notes {
-            text += &format!("\nNotes: {}\n", markdown_cell(notes));
+            text += &format!("\nNotes: {}\n", escape(notes));
         }
         text += &self.script_tables();
         text += "\n## Summary\n\n";
         text += &bullet_list(&self.lines());
-        text += &format!("\n{}\n", markdown_cell(&stats.settings));
+        text += &format!("\n{}\n", escape(&stats.settings));
         let changes = self.changes();
         if !changes.is_empty() {
             text += &format!("\n## Since the baseline\n\n{}", bullet_list(&changes));
@@ -49,32 +49,28 @@ impl RunReport<'_> {
         text += &self.status_table();
         text += &self.error_table();
         if let Some(tables) = &self.tables {
-            // An indented code block needs no escaping.
-            text += "\n## The tables of goose\n";
-            text.extend(tables.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n"));
+            text += &format!("\n## The tables of goose\n{}", markdown::code(tables));
         }
         text
     }
 
     /// Renders a k6 script's own checks and metrics, if it has any.
     fn script_tables(&self) -> String {
-        let mut text = String::new();
-        if !self.stats.script_checks.is_empty() {
-            text += "\n## Checks\n\nAs in k6, a failed check fails the run only through a threshold.\n";
-            text += "\n| Check | Passed | Failed |\n| --- | ---: | ---: |\n";
-        }
-        for check in &self.stats.script_checks {
-            text += &format!("| {} | {} | {} |\n", markdown_cell(&check.label()), check.passes, check.fails);
-        }
+        let RunStats { script_checks, custom_metrics, .. } = self.stats;
+        let checks = script_checks
+            .iter()
+            .map(|it| vec![escape(&it.label()), it.passes.to_string(), it.fails.to_string()]);
+        let metrics =
+            custom_metrics.iter().map(|it| vec![escape(&it.name), escape(&it.kind), escape(&it.text)]);
 
-        if !self.stats.custom_metrics.is_empty() {
-            text += "\n## Custom Metrics\n\n| Metric | Type | Values |\n| --- | --- | --- |\n";
-        }
-        for metric in &self.stats.custom_metrics {
-            let cells = [&metric.name, &metric.kind, &metric.text].map(|cell| markdown_cell(cell));
-            text += &format!("| {} |\n", cells.join(" | "));
-        }
-        text
+        let title = "Checks\n\nAs in k6, a failed check fails the run only through a threshold.";
+        markdown::section(title, &["Check", "Passed", "Failed"], 1..3, &checks.collect::<Vec<_>>())
+            + &markdown::section(
+                "Custom Metrics",
+                &["Metric", "Type", "Values"],
+                0..0,
+                &metrics.collect::<Vec<_>>(),
+            )
     }
 
     /// Renders `columns` for each request kind and the total, with changes since the baseline in parentheses.
@@ -107,7 +103,7 @@ impl RunReport<'_> {
         let mut rows = Vec::new();
         for kind in &self.stats.kinds {
             for (cause, count) in &kind.causes {
-                rows.push(table_row(kind, &[count.to_string(), markdown_cell(cause)]));
+                rows.push(table_row(kind, &[count.to_string(), escape(cause)]));
             }
         }
         table("Error Metrics", &["#", "Error"], &rows)
@@ -115,23 +111,18 @@ impl RunReport<'_> {
 }
 
 fn bullet_list(lines: &[(&str, String)]) -> String {
-    lines.iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))).collect()
+    lines.iter().map(|(name, line)| format!("- {name}: {}\n", escape(line))).collect()
 }
 
-/// Renders a titled table, or an empty string if there are no rows.
-fn table(title: &str, headers: &[&str], rows: &[String]) -> String {
-    if rows.is_empty() {
-        return String::new();
-    }
-    let rows = rows.concat();
-    let alignments = " ---: |".repeat(headers.len());
-    let headers = headers.join(" | ");
-    format!("\n## {title}\n\n| Method | Name | {headers} |\n| --- | --- |{alignments}\n{rows}")
+/// Renders a section whose rows come from [`table_row`].
+fn table(title: &str, headers: &[&str], rows: &[Vec<String>]) -> String {
+    let headers = [&["Method", "Name"], headers].concat();
+    markdown::section(title, &headers, 2..headers.len(), rows)
 }
 
-/// Renders a row that starts with the request's method and name.
-fn table_row(kind: &RequestStats, cells: &[String]) -> String {
+/// Returns a row that starts with the request's method and name.
+fn table_row(kind: &RequestStats, cells: &[String]) -> Vec<String> {
     let is_total_row = kind.method.is_empty();
-    let name = if is_total_row { "Aggregated".to_owned() } else { markdown_cell(&kind.name) };
-    format!("| {} | {name} | {} |\n", markdown_cell(&kind.method), cells.join(" | "))
+    let name = if is_total_row { "Aggregated".to_owned() } else { escape(&kind.name) };
+    [&[escape(&kind.method), name], cells].concat()
 }

@@ -11,7 +11,8 @@ use ticketing_types::{ChargeStrategy, Strategy};
 pub(super) use self::text::colored_summary;
 pub(crate) use self::text::summary;
 use super::cells::NOT_RUN;
-use crate::measurements::comparison::{ExperimentReport, side_name};
+use crate::measurements::cell::Cell;
+use crate::measurements::experiment_report::{ExperimentReport, side_name};
 use buyers::{SideReport, Verdict};
 
 /// The main result of a comparison.
@@ -43,7 +44,8 @@ pub(super) struct Group {
 pub(super) struct Row {
     pub(super) label: String,
     pub(super) service: &'static str,
-    pub(super) damage: Vec<String>,
+    /// A cell is `None` if no side ran in its column.
+    pub(super) damage: Vec<Option<Cell>>,
     /// `None` if all buyers were served.
     pub(super) unserved: Option<Vec<String>>,
 }
@@ -90,12 +92,13 @@ impl Summary {
 impl Column {
     const ALL: [Self; 4] = [Self::NoProtection, Self::LockAlone, Self::LockAndCheck, Self::DatabaseAlone];
 
-    pub(super) fn header(self) -> &'static str {
+    /// Returns the two lines of the header.
+    pub(super) fn header(self) -> [&'static str; 2] {
         match self {
-            Self::NoProtection => "no protection",
-            Self::LockAlone => "lock alone",
-            Self::LockAndCheck => "lock + check",
-            Self::DatabaseAlone => "database alone",
+            Self::NoProtection => ["no", "protection"],
+            Self::LockAlone => ["lock", "alone"],
+            Self::LockAndCheck => ["lock +", "check"],
+            Self::DatabaseAlone => ["database", "alone"],
         }
     }
 }
@@ -109,7 +112,7 @@ impl Group {
         let mut heading = first.damage_name().to_owned();
         if scenarios.iter().any(|scenario| scenario.side_in(Column::DatabaseAlone).is_some()) {
             let mechanism = side_name(first.experiment.name.database_alone());
-            heading += &format!(" ({}: a {mechanism})", Column::DatabaseAlone.header());
+            heading += &format!(" (database alone: a {mechanism})");
         }
         Some(Self { heading, rows })
     }
@@ -137,15 +140,14 @@ impl<'a> Scenario<'a> {
             return None;
         }
 
-        let cells = |text: &dyn Fn(&SideReport) -> String| -> Vec<String> {
-            sides.iter().map(|side| side.map_or(NOT_RUN.to_owned(), text)).collect()
-        };
+        let unserved =
+            sides.iter().map(|side| side.map_or(NOT_RUN.to_owned(), |side| format!("({})", side.unserved())));
         let has_unserved = sides.iter().flatten().any(|side| side.unserved() > 0);
         Some(Row {
             label: self.label.clone(),
             service: self.experiment.name.service(),
-            damage: cells(&|side| self.experiment.cell(side)),
-            unserved: has_unserved.then(|| cells(&|side| format!("({})", side.unserved()))),
+            damage: sides.iter().map(|side| side.map(|side| self.experiment.cell(side))).collect(),
+            unserved: has_unserved.then(|| unserved.collect()),
         })
     }
 
@@ -168,10 +170,11 @@ impl<'a> Scenario<'a> {
         Line {
             strategy,
             description: description.unwrap_or_default(),
-            damage: self
-                .experiment
-                .count(side)
-                .unwrap_or_else(|| if side.is_lucky { "0" } else { "" }.into()),
+            damage: match self.experiment.cell(side).count {
+                Some(count) => count.to_string(),
+                None if side.is_lucky => "0".to_owned(),
+                None => String::new(),
+            },
             verdict: side.verdict,
             unserved: side.unserved(),
         }

@@ -15,13 +15,12 @@ use super::text::{color_damage, format_table};
 use super::*;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
-use crate::explain::caveats::test_support::{
-    assert_snapshot, explanation_of, judge_sides, prose, with_verdict,
-};
-use crate::explain::comparison::gaps::reasons;
+use crate::explain::caveats::test_support::{assert_snapshot, explanation_of, judged, prose, with_verdict};
+use crate::explain::comparison::finding::finding;
+use crate::explain::comparison::gaps::{gap, reasons};
+use crate::measurements::cell::range;
 use crate::measurements::stats::RunStats;
 use crate::measurements::threshold::Threshold;
-use crate::plan::round_plans;
 use crate::report::colors::Colors;
 
 mod protections;
@@ -102,17 +101,7 @@ fn experiment_with_flags(
     mut rounds: impl FnMut(&str) -> Vec<RoundReport>,
 ) -> ExperimentReport {
     let args = testkit::parse_flags::<CompareArgs>(["compare"].into_iter().chain(flags.split_whitespace()));
-    let sides = judge_sides(name, round_plans::sides(name, &args), |setting, _| rounds(setting));
-    ExperimentReport {
-        name,
-        scenario: round_plans::scenario(name, &args),
-        differs: "",
-        same: String::new(),
-        sides,
-        has_chosen_sides: round_plans::has_chosen_sides(name, &args),
-        failover: None,
-        traffic: None,
-    }
+    judged(name, &args, |setting, _| rounds(setting))
 }
 
 /// What was generated for one side.
@@ -184,7 +173,12 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
                 if expected == "0" {
                     zeros += 1;
                 }
-                assert_eq!(report.cell(side), expected, "seed {seed}: {name:?}, {}", side.setting);
+                assert_eq!(
+                    report.cell(side).to_string(),
+                    expected,
+                    "seed {seed}: {name:?}, {}",
+                    side.setting
+                );
             }
             reports.push(report);
         }
@@ -200,18 +194,19 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
 
 /// Asserts that an experiment's finding and explanation claim no more than its sides showed.
 fn check_finding(report: &ExperimentReport, cases: &[SideCase]) {
-    let finding = report.finding();
+    let finding = finding(report);
     let notes = reasons(&[report]).join("\n");
     let has = |outcome| cases.iter().any(|case| case.outcome == outcome);
     let is_unknown = has(Unknown) || has(PartlyUnknown);
-    assert_eq!(report.verdict().name() == "fail", has(Violation), "{notes}");
-    assert_eq!(report.verdict().name() == "unknown", is_unknown && !has(Violation), "{notes}");
+    assert_eq!(report.verdict.name() == "fail", has(Violation), "{notes}");
+    assert_eq!(report.verdict.name() == "unknown", is_unknown && !has(Violation), "{notes}");
     assert_eq!(notes.contains("no round"), has(Skipped), "{notes}");
 
     // The lesson needs damage on the first side, and none on the protected one.
     let protected = report.sides.iter().find(|side| ["raft", "stable"].contains(&side.setting)).unwrap();
-    let is_demonstrated =
-        report.verdict().name() == "pass" && cases[0].outcome == Damage && report.cell(protected) == "0";
+    let is_demonstrated = report.verdict.name() == "pass"
+        && cases[0].outcome == Damage
+        && report.cell(protected).to_string() == "0";
     let states_lesson = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
     assert_eq!(states_lesson, is_demonstrated, "{}: {cases:?}", finding.answer);
 
@@ -228,16 +223,17 @@ fn check_finding(report: &ExperimentReport, cases: &[SideCase]) {
     assert!(has_counts || !expects_damage, "{explanation:?}");
 
     // A protection gets credit only if its cell is 0.
-    let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
+    let has_zero = report.sides.iter().any(|side| report.cell(side).to_string() == "0");
     assert_eq!(opening_contains("; with "), has_counts && has_zero, "{explanation:?}");
     // The database gets credit only for a race that did damage without it, and never without the warning.
     let database_side = report.side(report.name.database_alone());
-    let is_database_enough = database_side.is_some_and(|side| report.cell(side) == "0") && !has_problem;
+    let is_database_enough =
+        database_side.is_some_and(|side| report.cell(side).to_string() == "0") && !has_problem;
     for words in [" stopped the race", "retries still need a stable key"] {
         assert_eq!(prose(&explanation).contains(words), is_database_enough, "{explanation:?}");
     }
 
-    let is_untested = report.verdict().name() == "untested";
+    let is_untested = report.verdict.name() == "untested";
     assert_eq!(opening_contains("tested no protection"), is_untested && !has_zero, "{explanation:?}");
     assert_eq!(
         opening_contains("not every protection was tested"),
@@ -255,7 +251,7 @@ fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_b
     let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 2500.0 });
     report.failover = Some(Failover { longest_pause, ..Failover::default() });
 
-    let answer = report.finding().answer;
+    let answer = finding(&report).answer;
     assert!(answer.contains("untested with"), "{answer}");
     assert!(answer.ends_with("lock alone; sales paused for 2.5 s; 105 buyers were not served."), "{answer}");
 }
@@ -272,7 +268,10 @@ fn an_expired_session_leaves_the_held_lock_untested_and_its_oversold_seat_is_not
     let sale = round(name, Clean, 0, None);
     let report = [experiment(name, |side| vec![if side == "raft" { sale.clone() } else { expired.clone() }])];
 
-    assert_eq!(first_row(&report).damage, ["untested", "0"]);
+    assert_eq!(
+        Vec::from_iter(first_row(&report).damage.iter().flatten().map(Cell::to_string)),
+        ["untested", "0"]
+    );
     assert_snapshot("expired-session", &sentences(&report));
 }
 
@@ -302,7 +301,7 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
             _ => vec![round(name, Clean, 0, None)],
         });
 
-        assert!(report.finding().answer.ends_with(answer), "{}", report.finding().answer);
+        assert!(finding(&report).answer.ends_with(answer), "{}", finding(&report).answer);
         assert_eq!(crate::report::scoreboard::of_comparison(&[report])[0].cards[1].title, card);
     }
 }
@@ -351,8 +350,10 @@ fn expected_damage_under_a_lock_is_explained_with_its_count() {
 
 #[test]
 fn expected_damage_is_yellow_a_failure_red_and_a_zero_green() {
+    let cell = |count, verdict| Some(Cell { count: Some(range([count])), verdict });
     assert_eq!(
-        ["5", "2 fail", "0", "–"].map(|cell| color_damage(cell, Colors::On)),
+        [cell(5, Verdict::Damage), cell(2, Verdict::Fail), cell(0, Verdict::Pass), None]
+            .map(|cell| color_damage(cell, Colors::On)),
         ["\x1b[33m5\x1b[0m", "\x1b[31m2 fail\x1b[0m", "\x1b[32m0\x1b[0m", "–"]
     );
 }
@@ -439,10 +440,10 @@ fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges
         vec![round]
     });
     assert_eq!(
-        report.sides.iter().map(|side| report.cell(side)).collect::<Vec<_>>(),
+        report.sides.iter().map(|side| report.cell(side).to_string()).collect::<Vec<_>>(),
         ["35", "untested", "untested", "untested"]
     );
-    assert_eq!(report.gap().as_deref(), Some("50 buyers click twice"));
+    assert_eq!(gap(&report).as_deref(), Some("50 buyers click twice"));
 
     // The warning sums the 8 charges of each of the four sides.
     assert!(explanation_of(&[report]).warnings[0].contains("32 extra charges"));

@@ -7,12 +7,12 @@ use console::measure_text_width;
 use textwrap::Options;
 
 use super::{Group, Line, List, Row, Summary};
-use crate::measurements::comparison::ExperimentReport;
+use crate::measurements::cell::Cell;
+use crate::measurements::experiment_report::ExperimentReport;
 use crate::measurements::traffic::Curve;
 use crate::report::colors::Colors;
 use crate::report::comparison::cells::NOT_RUN;
 use crate::report::wrap::{WIDTH, wrap};
-use buyers::Verdict;
 
 /// The spaces before each cell.
 const GAP: usize = 2;
@@ -49,14 +49,13 @@ pub(in crate::report::comparison) fn colored_summary(
 }
 
 pub(super) fn format_table(summary: &Summary, colors: Colors) -> String {
-    let headers = summary.columns.iter().map(|column| column.header().rsplit_once(' ').unwrap_or_default());
-    let (upper, lower) = headers.map(|(upper, lower)| (upper.to_owned(), lower.to_owned())).unzip();
-    let mut text_rows = vec![(String::new(), upper), (String::new(), lower)];
+    let header_line = |line: usize| summary.columns.iter().map(|it| it.header()[line].to_owned()).collect();
+    let mut text_rows = vec![(String::new(), header_line(0)), (String::new(), header_line(1))];
 
     for Group { heading, rows } in &summary.groups {
         text_rows.push((format!("{heading}:"), Vec::new()));
         for Row { label, damage, unserved, .. } in rows {
-            let cells = damage.iter().map(|cell| color_damage(cell, colors)).collect();
+            let cells = damage.iter().map(|&cell| color_damage(cell, colors)).collect();
             text_rows.push((format!("  {label}"), cells));
             text_rows.extend(unserved.clone().map(|cells| (UNSERVED_LABEL.to_owned(), cells)));
         }
@@ -109,15 +108,6 @@ fn format_rows(rows: &[TextRow], indent: usize) -> String {
     text
 }
 
-pub(super) fn color_damage(cell: &str, colors: Colors) -> String {
-    let verdict = match cell {
-        NOT_RUN => return cell.to_owned(),
-        "0" => Verdict::Pass,
-        _ if cell.ends_with("fail") => Verdict::Fail,
-        "damage" => Verdict::Damage,
-        _ if cell.ends_with("unknown") => Verdict::Unknown,
-        _ if cell.starts_with(|c: char| c.is_ascii_digit()) => Verdict::Damage,
-        _ => Verdict::Unknown,
-    };
-    colors.verdict(verdict, cell)
+pub(super) fn color_damage(cell: Option<Cell>, colors: Colors) -> String {
+    cell.map_or(NOT_RUN.to_owned(), |cell| colors.verdict(cell.tone(), &cell.to_string()))
 }
