@@ -91,6 +91,22 @@ pub struct PurchaseCounts {
     pub other: i64,
 }
 
+/// Counts of wrong payments. [`AuditReport`] defines them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(description = "Counts of wrong payments, as in the audit of an event.")]
+pub struct PaymentCounts {
+    pub double_charged: i64,
+    pub charged_by_retries: i64,
+    pub charged_without_ticket: i64,
+    pub ticket_without_charge: i64,
+}
+
+impl PaymentCounts {
+    fn is_zero(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// The audit of one event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(example = json!(crate::examples::event_audit()))]
@@ -120,12 +136,29 @@ pub struct AuditReport {
     pub charged_without_ticket: i64,
     /// Purchases that have tickets but were not charged.
     pub ticket_without_charge: i64,
+    /// A cart's payment appears in the audit of each of its events. This is the part of the four counts above
+    /// that an event with a lower id also has, so subtract it before you add up several events. Absent if 0.
+    #[serde(default, skip_serializing_if = "PaymentCounts::is_zero")]
+    pub counted_elsewhere: PaymentCounts,
     /// Writes rejected because of a stale fencing token.
     pub stale_tokens_rejected: i64,
     /// The result for each invariant: I1 to I8, I10 and I11.
     #[schema(value_type = BTreeMap<String, Invariant>)]
     pub invariants: BTreeMap<InvariantId, Invariant>,
     pub verdict: Verdict,
+}
+
+impl AuditReport {
+    /// Returns this event's share of the wrong payments. A sum of shares counts each cart once.
+    pub fn own_payments(&self) -> PaymentCounts {
+        let elsewhere = self.counted_elsewhere;
+        PaymentCounts {
+            double_charged: self.double_charged - elsewhere.double_charged,
+            charged_by_retries: self.charged_by_retries - elsewhere.charged_by_retries,
+            charged_without_ticket: self.charged_without_ticket - elsewhere.charged_without_ticket,
+            ticket_without_charge: self.ticket_without_charge - elsewhere.ticket_without_charge,
+        }
+    }
 }
 
 /// The audit of the whole shop.

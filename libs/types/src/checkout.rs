@@ -150,6 +150,9 @@ pub struct PurchaseRecord {
     pub quantity: i64,
     /// The number of tickets for all events.
     pub quantity_all: i64,
+    /// Whether the cart also has an event whose id sorts before this event's.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lower_event: bool,
     pub strategy: Strategy,
     pub payment_key: PaymentKey,
     pub created_at: DateTime<Utc>,

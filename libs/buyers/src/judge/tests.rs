@@ -54,6 +54,7 @@ fn audit(plan: &Plan, sold: i64) -> AuditReport {
         charged_by_retries: 0,
         charged_without_ticket: 0,
         ticket_without_charge: 0,
+        counted_elsewhere: Default::default(),
         returned: 0,
         stale_tokens_rejected: 0,
         invariants: AUDITED.into_iter().map(|name| (name, passed())).collect(),

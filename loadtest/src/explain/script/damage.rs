@@ -17,83 +17,54 @@ struct Kind {
     qualifier: &'static str,
     /// The invariants that this damage violates, and that need no separate mention.
     invariants: &'static [InvariantId],
-    /// A cart's payment appears in the audit of each of its events.
-    is_per_payment: bool,
     count: fn(&AuditReport) -> i64,
 }
 
 const KINDS: [Kind; 7] = [
-    Kind {
-        noun: "oversold seat",
-        qualifier: "",
-        invariants: &[I1, I2],
-        is_per_payment: false,
-        count: |audit| audit.oversold,
-    },
+    Kind { noun: "oversold seat", qualifier: "", invariants: &[I1, I2], count: |audit| audit.oversold },
     Kind {
         noun: "sold seat",
         qualifier: " still on offer",
         invariants: &[I1],
-        is_per_payment: false,
         count: |audit| sold_but_offered(audit) - excess_stock(audit),
     },
-    Kind {
-        noun: "nonexistent seat",
-        qualifier: " on offer",
-        invariants: &[I1],
-        is_per_payment: false,
-        count: excess_stock,
-    },
+    Kind { noun: "nonexistent seat", qualifier: " on offer", invariants: &[I1], count: excess_stock },
     Kind {
         noun: "free seat",
         qualifier: " reported as sold out",
         invariants: &[I1, I10],
-        is_per_payment: false,
         count: |audit| audit.undersold,
     },
     Kind {
         noun: "extra charge",
         qualifier: "",
         invariants: &[I3, I4, I11],
-        is_per_payment: true,
-        count: |audit| audit.double_charged,
+        count: |audit| audit.own_payments().double_charged,
     },
     Kind {
         noun: "charge",
         qualifier: " without a ticket",
         invariants: &[I3, I11],
-        is_per_payment: true,
-        count: |audit| audit.charged_without_ticket,
+        count: |audit| audit.own_payments().charged_without_ticket,
     },
     Kind {
         noun: "unpaid purchase",
         qualifier: "",
         invariants: &[I3, I11],
-        is_per_payment: true,
-        count: |audit| audit.ticket_without_charge,
+        count: |audit| audit.own_payments().ticket_without_charge,
     },
 ];
 
-/// Returns a phrase such as "2 extra charges" for each kind of damage that these rounds are responsible for.
-/// `has_multi_event_cart` says whether one purchase may appear in several audits of its round.
-pub(super) fn describe(rounds: &[&[AuditedEvent]], has_multi_event_cart: bool) -> Vec<String> {
+/// Returns a phrase such as "2 extra charges" for each kind of damage that a run has done to these events.
+pub(super) fn describe<'a>(events: impl IntoIterator<Item = &'a AuditedEvent> + Clone) -> Vec<String> {
     let mut phrases = Vec::new();
+    let mut uncounted: BTreeSet<_> = events.clone().into_iter().flat_map(violations).collect();
     for kind in &KINDS {
-        let counts = rounds.iter().map(|events| events.iter().map(|event| kind.caused_in(event)));
-        let sum: i64 = counts.clone().flatten().sum();
-        let lower_bound: i64 = counts.filter_map(Iterator::max).sum();
-        if kind.is_per_payment && has_multi_event_cart && lower_bound < sum {
-            phrases.push(format!("at least {}{}", plural(lower_bound, kind.noun), kind.qualifier));
-        } else if sum > 0 {
+        let sum: i64 = events.clone().into_iter().map(|event| kind.caused_in(event)).sum();
+        if sum > 0 {
             phrases.push(plural(sum, kind.noun) + kind.qualifier);
+            uncounted.retain(|name| !kind.invariants.contains(name));
         }
-    }
-
-    let mut uncounted = BTreeSet::new();
-    for event in rounds.iter().copied().flatten() {
-        let counted_kinds = KINDS.iter().filter(|kind| kind.caused_in(event) > 0);
-        let counted: Vec<_> = counted_kinds.flat_map(|kind| kind.invariants).collect();
-        uncounted.extend(violations(event).filter(|name| !counted.contains(name)));
     }
     phrases.extend(uncounted.iter().map(|name| format!("a violation of invariant {name}")));
     phrases
@@ -169,27 +140,29 @@ mod tests {
             after.invariants.insert(if oversold > 0 { I1 } else { I3 }, overall);
             AuditedEvent { before: Baseline::New, after }
         };
-        assert_eq!(describe(&[&[damaged(0, 0)]], false), [""; 0]);
-        assert_eq!(describe(&[&[damaged(0, 1)]], true), ["1 extra charge"]);
+        assert_eq!(describe(&[damaged(0, 0)]), [""; 0]);
+        assert_eq!(describe(&[damaged(0, 1)]), ["1 extra charge"]);
         let both = [damaged(2, 1), damaged(1, 2)];
-        assert_eq!(describe(&[&both], false), ["3 oversold seats", "3 extra charges"]);
-        assert_eq!(describe(&[&both, &both], true), ["6 oversold seats", "at least 4 extra charges"]);
+        assert_eq!(describe(&both), ["3 oversold seats", "3 extra charges"]);
+        let mut cart = [damaged(0, 1), damaged(0, 1)];
+        cart[1].after.counted_elsewhere.double_charged = 1;
+        assert_eq!(describe(&cart), ["1 extra charge"]);
 
         let mut event = damaged(2, 0);
         event.after.available = 1;
         event.after.invariants.insert(InvariantId::I8, event.after.invariants[&I2].clone());
         let expected = ["2 oversold seats", "1 sold seat still on offer", "a violation of invariant I8"];
-        assert_eq!(describe(&[&[event]], false), expected);
+        assert_eq!(describe(&[event]), expected);
 
         let mut event = damaged(2, 0);
         event.after.invariants.remove(&I2);
         event.after.oversold = 0;
         event.after.sold = 0;
         event.after.available = event.after.capacity + 7;
-        assert_eq!(describe(&[&[event]], false), ["7 nonexistent seats on offer"]);
+        assert_eq!(describe(&[event]), ["7 nonexistent seats on offer"]);
 
         let before = Baseline::Audited(Box::new(damaged(1, 1).after));
         let event = AuditedEvent { before, ..damaged(4, 2) };
-        assert_eq!(describe(&[&[event]], false), ["1 extra charge"], "the stock was already wrong");
+        assert_eq!(describe(&[event]), ["1 extra charge"], "the stock was already wrong");
     }
 }

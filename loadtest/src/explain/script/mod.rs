@@ -62,8 +62,7 @@ pub(crate) fn explanation(runs: &[ScriptRun], caveats: &Caveats, command_line: C
 /// Lists the damage of all rounds with this strategy.
 fn damage_of(strategy: Strategy, runs: &[ScriptRun]) -> String {
     let rounds: Vec<_> = runs.iter().filter(|run| run.strategy == strategy).collect();
-    let events: Vec<_> = rounds.iter().map(|run| &run.events[..]).collect();
-    let damage = list(&damage::describe(&events, rounds.iter().any(|run| run.has_multi_event_cart)));
+    let damage = list(&damage::describe(rounds.iter().flat_map(|run| &run.events)));
     if rounds.len() > 1 { format!("{damage}, in {} rounds", rounds.len()) } else { damage }
 }
 
@@ -107,9 +106,6 @@ fn notes(run: &ScriptRun) -> Vec<String> {
         let note = "purchases had fresh payment keys or an unsafe charge strategy, which can charge twice \
                     regardless of inventory's lock";
         notes.push(note.to_owned());
-    }
-    if round.double_charged > 0 && run.has_multi_event_cart {
-        notes.push("the table counts a cart's extra charge once for each of its events".to_owned());
     }
     notes
 }

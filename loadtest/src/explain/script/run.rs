@@ -12,7 +12,6 @@ use crate::explain::conclusion::Conclusion;
 #[derive(Default)]
 pub(crate) struct Observed {
     pub(crate) events: Vec<AuditedEvent>,
-    pub(crate) has_multi_event_cart: bool,
     pub(crate) thresholds: Vec<Threshold>,
     /// Why the script failed, if it missed a threshold or marked itself as failed.
     pub(crate) failure: Option<String>,
@@ -40,8 +39,6 @@ pub(crate) struct ScriptRun {
     #[serde(skip)]
     pub(crate) events: Vec<AuditedEvent>,
     #[serde(skip)]
-    pub(crate) has_multi_event_cart: bool,
-    #[serde(skip)]
     pub(crate) thresholds: Vec<Threshold>,
 }
 
@@ -56,7 +53,7 @@ pub(crate) struct Added {
 
 impl ScriptRun {
     pub(crate) fn new(side: SideReport, observed: Observed) -> Self {
-        let Observed { events, has_multi_event_cart, thresholds, failure } = observed;
+        let Observed { events, thresholds, failure } = observed;
         let is_counted =
             !events.is_empty() && events.iter().all(|event| event.after.verdict != audit::Verdict::Unknown);
         let round = side.rounds.first().filter(|_| is_counted);
@@ -76,7 +73,6 @@ impl ScriptRun {
             result: None,
             side,
             events,
-            has_multi_event_cart,
             thresholds,
         };
         run.notes = super::notes(&run).into_iter().chain(failure).collect();

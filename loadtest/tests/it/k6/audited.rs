@@ -90,6 +90,19 @@ async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
     assert!(has_phrase(&output, "bought nothing: 30 × 409 sold-out"));
 }
 
+#[tokio::test]
+async fn a_cart_that_is_charged_twice_counts_once() {
+    let target = crate::real_shop().await;
+    let url = retrying_proxy(target.shop.base()).await;
+    let body = "export const setup = () => { for (const id of ['a', 'b', 'c']) create(id, 5); };
+        const twice = (events) => buy(events, { 'Payment-Key': 'fresh' }, 'card_lost_reply');
+        export default () => { if (__VU == 1) twice(['c', 'a', 'b']); if (__VU == 2) twice(['c']); };";
+    let (_, output) = compare(&url, "atomic", body).await;
+
+    assert!(has_row(&output, "damage atomic 15 4 0 2"));
+    assert!(has_phrase(&output, "the audit found damage: 2 extra charges."));
+}
+
 #[thorough::only]
 #[tokio::test]
 async fn purchases_that_are_turned_away_make_a_run_unknown() {

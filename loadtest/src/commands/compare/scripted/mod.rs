@@ -124,7 +124,6 @@ async fn run_and_audit(
 
     let counters_before = shop.lock_counters().await;
     let (outcome, watcher) = run_script(args, script, shop, &plan).await?;
-    let has_multi_event_cart = watcher.observations().has_multi_event_cart;
     let mut evidence = watcher.evidence(&plan).await;
     evidence.check_holders(shop, &counters_before).await;
     if outcome.broken_iterations > 0 {
@@ -134,10 +133,7 @@ async fn run_and_audit(
     let side = Side::of_round(judge::round(&evidence));
     let thresholds = k6_outcome::thresholds(&outcome);
     let failure = outcome.failure.map(|failure| failure.message);
-    Ok((
-        side,
-        Observed { events: evidence.events.unwrap_or_default(), has_multi_event_cart, thresholds, failure },
-    ))
+    Ok((side, Observed { events: evidence.events.unwrap_or_default(), thresholds, failure }))
 }
 
 /// Runs the script. Fails if it does not finish, or sends a header that conflicts with the plan.

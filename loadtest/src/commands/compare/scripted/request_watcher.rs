@@ -46,8 +46,6 @@ pub(super) struct Observations {
     /// Purchases that were sent to an origin other than `BASE_URL`.
     purchases_elsewhere: u64,
     has_fresh_keys: bool,
-    /// Whether any purchase was for several events.
-    pub(super) has_multi_event_cart: bool,
     /// A header from the script that conflicts with the comparison's settings.
     pub(super) conflict: Option<String>,
 }
@@ -139,7 +137,6 @@ impl Hook for RequestWatcher {
 
         let mut seen = self.observations();
         seen.has_fresh_keys |= header_value(request, header::PAYMENT_KEY) == Some(PaymentKey::Fresh);
-        seen.has_multi_event_cart |= items.iter().any(|line| line.event_id != items[0].event_id);
         let hash = seen.hash_of(request);
         let next_number = seen.numbers.len() as u32;
         let record = Record {

@@ -57,6 +57,7 @@ pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>
     let stock = index.event();
     let sold = stock.map_or(0, |stock| stock.sold);
     let capacity = stock.map_or(0, |stock| stock.capacity);
+    let payments = index.payment_counts(|_| true);
     AuditReport {
         event_id: event_id.clone(),
         capacity,
@@ -67,11 +68,12 @@ pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>
         oversold: (sold - capacity).max(0),
         undersold: index.undersold(),
         purchases: count_by_outcome(index.purchases()),
-        charged: count_purchases(&index, |purchase| index.captures(purchase) > 0),
-        double_charged: index.double_charged(),
-        charged_by_retries: index.charged_by_retries(),
-        charged_without_ticket: count_purchases(&index, |purchase| index.is_charged_without_ticket(purchase)),
-        ticket_without_charge: count_purchases(&index, |purchase| index.has_unpaid_tickets(purchase)),
+        charged: index.purchases().iter().filter(|purchase| index.captures(purchase) > 0).count() as i64,
+        double_charged: payments.double_charged,
+        charged_by_retries: payments.charged_by_retries,
+        charged_without_ticket: payments.charged_without_ticket,
+        ticket_without_charge: payments.ticket_without_charge,
+        counted_elsewhere: index.payment_counts(|purchase| purchase.has_lower_event),
         stale_tokens_rejected: records.inventory.as_ref().map_or(0, |records| records.stale_tokens_rejected),
         invariants,
         verdict,
@@ -82,10 +84,6 @@ pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>
 pub(crate) fn is_complete(report: &AuditReport) -> bool {
     report.purchases.pending == 0
         && report.invariants.values().all(|invariant| invariant.verdict != Verdict::Unknown)
-}
-
-fn count_purchases(index: &RecordIndex<'_>, predicate: impl Fn(&PurchaseRecord) -> bool) -> i64 {
-    index.purchases().iter().filter(|purchase| predicate(purchase)).count() as i64
 }
 
 fn count_by_outcome(purchases: &[PurchaseRecord]) -> PurchaseCounts {

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use ticketing_types::audit::PaymentCounts;
 use ticketing_types::billing::{BillingRecords, PaymentRecord};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerTotals};
@@ -225,23 +226,31 @@ impl<'a> RecordIndex<'a> {
         self.by_key.chunk_by(|one, other| buyer_and_key(one) == buyer_and_key(other))
     }
 
-    /// Counts the charges beyond the first, per buyer and key.
-    pub(super) fn double_charged(&self) -> i64 {
-        self.by_key().map(|group| excess_charges(group.iter().map(|purchase| self.charges(purchase)))).sum()
+    /// Counts the wrong payments among the purchases that `is_included` selects.
+    pub(super) fn payment_counts(&self, is_included: fn(&PurchaseRecord) -> bool) -> PaymentCounts {
+        let mut counts = PaymentCounts::default();
+        for group in self.by_key().filter(|group| group.iter().all(|purchase| is_included(purchase))) {
+            counts.double_charged += excess_charges(group.iter().map(|purchase| self.charges(purchase)));
+            for purchase in group {
+                counts.charged_by_retries += self.charged_by_retries(purchase);
+                counts.charged_without_ticket += i64::from(self.is_charged_without_ticket(purchase));
+                counts.ticket_without_charge += i64::from(self.has_unpaid_tickets(purchase));
+            }
+        }
+        counts
     }
 
     /// Counts the charges that billing repeated with a fresh key. In a race, each request saves its own
     /// payment before it charges. So only a retry causes more charges than saved payments.
-    pub(super) fn charged_by_retries(&self) -> i64 {
-        let mut repeated = 0;
-        for purchase in self.purchases().iter().filter(|purchase| purchase.payment_key == PaymentKey::Fresh) {
-            let saved_payments = self.payments(purchase.id.as_str()).len() as i64;
-            // Without billing's record, a retry cannot be told apart from a race.
-            if saved_payments > 0 {
-                repeated += (self.charges(purchase) - saved_payments).max(0);
-            }
+    fn charged_by_retries(&self, purchase: &PurchaseRecord) -> i64 {
+        if purchase.payment_key != PaymentKey::Fresh {
+            return 0;
         }
-        repeated
+        match self.payments(purchase.id.as_str()).len() as i64 {
+            // Without billing's record, a retry cannot be told apart from a race.
+            0 => 0,
+            saved_payments => (self.charges(purchase) - saved_payments).max(0),
+        }
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &'a PurchaseRecord> {

@@ -143,6 +143,7 @@ fn purchase_record(order: &Order) -> PurchaseRecord {
         amount_minor: has_price.then_some(order.amount.amount_minor()),
         quantity: order.quantity,
         quantity_all: order.quantity,
+        has_lower_event: false,
         strategy: Strategy::Raft,
         payment_key: PaymentKey::Stable,
         created_at: now(),
