@@ -13,7 +13,7 @@ use kit_output::{Output, errln};
 use loadtest::cli::{Args, Command};
 use service_kit::{args, limits, shutdown, telemetry};
 
-/// The exit status after a usage error, an environment error or an interruption.
+/// The exit status after a command has returned an error, such as a wrong flag.
 const EXIT_USAGE: u8 = 3;
 
 /// Marks the child process of [`describe_goose`], so that it does not start a child of its own.
@@ -56,11 +56,7 @@ fn run(args: Args) -> anyhow::Result<u8> {
     match args.command {
         Command::Run(args) => loadtest::run::run(args),
         Command::Race(args) => block_on_until_signal(loadtest::race::run(&args)),
-        Command::Compare(args) => {
-            // goose clears a pending Ctrl-C whenever it starts a run, and each round is a new goose run.
-            goose_k6::keep_ctrl_c_from_goose();
-            block_on_until_signal(loadtest::compare::run(&args))
-        }
+        Command::Compare(args) => block_on(loadtest::compare::run(&args)),
         Command::Sale(args) => {
             let only_describes_goose = args.goose.list || args.goose.scenarios_list || args.goose.version;
             if only_describes_goose && env::var_os(CHILD_MARKER_VARIABLE).is_none() {
@@ -69,6 +65,7 @@ fn run(args: Args) -> anyhow::Result<u8> {
             block_on(loadtest::sale::run(*args))
         }
         Command::Throughput(args) => {
+            // goose clears a pending Ctrl-C whenever it starts a run, and each burst is a new goose run.
             goose_k6::keep_ctrl_c_from_goose();
             block_on_until_signal(loadtest::throughput::run(&args))
         }

@@ -61,6 +61,8 @@ pub struct Target {
     pub shop: Shop,
     /// A description for reports, such as "a new shop on SQLite".
     pub name: String,
+    /// The same for a heading, such as "SQLite".
+    pub short_name: String,
     /// `None` for a shop that was already running.
     temporary: Option<TemporaryShop>,
     /// Whether requests carry the presenter's token, which is the shop's admin password.
@@ -223,13 +225,15 @@ impl Target {
     fn connect(
         args: &ShopArgs,
         url: &str,
-        name: String,
+        short_name: String,
         temporary: Option<TemporaryShop>,
     ) -> anyhow::Result<Self> {
         let authorization = args.presenter.authorization()?;
         let has_token = authorization.is_some();
         let shop = Shop::new(url)?.authorized(authorization);
-        Ok(Self { shop, name, temporary, has_token })
+        let name =
+            if temporary.is_some() { format!("a new shop on {short_name}") } else { short_name.clone() };
+        Ok(Self { shop, name, short_name, temporary, has_token })
     }
 }
 
@@ -243,7 +247,7 @@ fn assign_free_ports(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns a temporary shop's [`Target::name`].
+/// Returns a temporary shop's [`Target::short_name`].
 fn describe_temporary_shop(args: &ShopArgs) -> String {
     let database = if non_blank(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
     let handoff = match args.lock_pass_on.map(|time| time.as_millis()) {
@@ -251,7 +255,7 @@ fn describe_temporary_shop(args: &ShopArgs) -> String {
         Some(0) => " without local handoff".to_owned(),
         Some(ms) => format!(" with a {ms} ms local handoff window"),
     };
-    format!("a new shop on {database}{handoff}")
+    format!("{database}{handoff}")
 }
 
 /// Returns the environment variables that point a temporary shop at its database and lock servers.

@@ -36,6 +36,7 @@ pub(crate) struct Threshold {
 /// The result of evaluating a threshold.
 pub(crate) struct Verdict<'a> {
     pub(crate) threshold: &'a Threshold,
+    pub(crate) metric: String,
     pub(crate) series: String,
     pub(crate) value: f64,
     pub(crate) has_samples: bool,
@@ -158,7 +159,8 @@ impl Threshold {
         let has_samples = series.samples > 0;
         // 0 of 0 is not a rate, so k6 lets it pass. Other empty metrics count as 0.
         let is_met = self.operator.holds(value, self.limit) || (metric.kind == Kind::Rate && !has_samples);
-        Verdict { threshold: self, series: series.name.clone(), value, has_samples, is_met }
+        let series = series.name.clone();
+        Verdict { threshold: self, metric: metric.series[0].name.clone(), series, value, has_samples, is_met }
     }
 }
 

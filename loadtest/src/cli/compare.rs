@@ -242,6 +242,11 @@ pub struct CompareArgs {
     /// Ignores paused-holder and leader-fails
     #[arg(long, env = "LOADTEST_MAX_P99_MS", value_parser = parse::milliseconds, value_name = "TIME")]
     pub max_p99_ms: Option<f64>,
+
+    /// For CI: exit with 2 if an experiment or a strategy is untested
+    // Not `LOADTEST_STRICT`, which people set for `sale`.
+    #[arg(long, env = "LOADTEST_COMPARE_STRICT", value_parser = clap::builder::FalseyValueParser::new())]
+    pub strict: bool,
 }
 
 impl CompareArgs {

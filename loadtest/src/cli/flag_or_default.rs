@@ -6,6 +6,8 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error};
 
+use super::parse::is_all;
+
 /// Which flags were set explicitly, on the command line or in the environment.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Given {
@@ -17,6 +19,8 @@ pub struct Given {
     pub strategy: bool,
     /// `--strategies`
     pub strategies: bool,
+    /// `--strategies`, unless it is `all`
+    pub named_strategies: bool,
 }
 
 impl clap::FromArgMatches for Given {
@@ -32,6 +36,12 @@ impl clap::FromArgMatches for Given {
             strategy: is_given("strategy")
                 && matches.value_source("strategy") == Some(ValueSource::CommandLine),
             strategies: is_given("strategies"),
+            named_strategies: is_given("strategies")
+                && !matches
+                    .get_raw("strategies")
+                    .into_iter()
+                    .flatten()
+                    .any(|it| is_all(&it.to_string_lossy())),
         })
     }
 

@@ -16,9 +16,14 @@ const MEASURING_TIME_MAX: Duration = Duration::from_secs(600);
 const RATE_MAX: u32 = 1000;
 const RATE_COUNT_MAX: usize = 10;
 
+/// Whether a list is the word `all`.
+pub(super) fn is_all(text: &str) -> bool {
+    text.trim().eq_ignore_ascii_case("all")
+}
+
 /// Parses comma-separated names, or `all`.
 pub(crate) fn list<T: ValueEnum>(text: &str) -> Result<Vec<T>, String> {
-    if text.trim().eq_ignore_ascii_case("all") {
+    if is_all(text) {
         return Ok(T::value_variants().to_vec());
     }
 
@@ -76,10 +81,10 @@ pub(crate) fn percent(text: &str) -> Result<u32, String> {
 
 /// Parses comma-separated strategies, or `all`.
 pub(crate) fn strategies(text: &str) -> Result<Vec<Strategy>, Invalid> {
-    match text.to_lowercase().trim() {
-        "all" => Ok(Strategy::ALL.to_vec()),
-        names => names.split(',').map(|name| name.trim().parse()).collect(),
+    if is_all(text) {
+        return Ok(Strategy::ALL.to_vec());
     }
+    text.to_lowercase().split(',').map(|name| name.trim().parse()).collect()
 }
 
 /// Parses a duration. A number without a unit means seconds.

@@ -14,8 +14,8 @@ use signal_hook::flag;
 use ticketing_types::plural;
 use tokio::runtime::Builder;
 
+use super::k6_outcome;
 use crate::explain::conclusion::Conclusion;
-use crate::explain::k6_outcome;
 use crate::measurements::stats::RunStats;
 use crate::report::goose_files::GooseReports;
 use crate::report::reserved_files::{self, Format, ReportFile, ReservedFiles};

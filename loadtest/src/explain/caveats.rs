@@ -13,6 +13,7 @@ use service_kit::shell_word;
 use ticketing_types::{ProblemKind, plural};
 
 use super::suggested_command::SuggestedCommand;
+use crate::measurements::conditions::Conditions;
 use crate::measurements::surroundings::Surroundings;
 
 /// The name in [`Caveats::untested`] for a sale's test against overselling.
@@ -83,6 +84,15 @@ enum Cause {
 }
 
 impl Caveats {
+    pub(crate) fn new(conditions: &Conditions) -> Self {
+        Self {
+            surroundings: conditions.surroundings.clone(),
+            lateness: conditions.lateness.describe(),
+            is_debug_build: conditions.profiles.is_debug_shop(),
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn add_buyers_of(&mut self, round: &RoundReport) {
         self.buyers.add(&round.account);
         self.completed_later += round.completed_later();

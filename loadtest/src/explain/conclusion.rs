@@ -29,6 +29,9 @@ pub(crate) struct Conclusion {
 impl Conclusion {
     /// Adds the explanation to the verdict on a sale or a comparison.
     pub(crate) fn explained(run: RunVerdict, mut explanation: Explanation, caveats: &Caveats) -> Self {
+        if run.checks.iter().any(|check| check.kind == Kind::Run && check.verdict == Verdict::Incomplete) {
+            explanation.happened += " The run was stopped early.";
+        }
         // The explanation ignores thresholds, but must not read like a pass if one was missed.
         let has_damage =
             run.checks.iter().any(|check| check.kind == Kind::Audit && check.verdict == Verdict::Damage);

@@ -6,14 +6,16 @@ use ticketing_types::plural;
 
 use super::caveats::{Caveats, list};
 use super::explanation::{Explanation, truncate_reason};
-use crate::measurements::build_profiles::Profiles;
 use crate::measurements::cell::range;
+use crate::measurements::conditions::Conditions;
 use crate::measurements::costs::{Cost, Costs, RoundCost};
 use crate::measurements::stats::time;
-use crate::measurements::surroundings::Surroundings;
 use crate::plan::sale::Settings;
 
-pub(crate) fn describe_settings(settings: &Settings, shop: &str, profiles: &Profiles) -> String {
+pub(crate) fn describe_settings(
+    settings: &Settings,
+    Conditions { shop, profiles, .. }: &Conditions,
+) -> String {
     let charge_strategy = settings.plan.charge_strategy();
     format!(
         "It ran on {shop}, with the charge strategy {charge_strategy}. {profiles} {}.",
@@ -21,21 +23,10 @@ pub(crate) fn describe_settings(settings: &Settings, shop: &str, profiles: &Prof
     )
 }
 
-pub(crate) fn caveats(
-    sides: &[SideReport],
-    surroundings: Surroundings,
-    lateness: Option<String>,
-    profiles: &Profiles,
-) -> Caveats {
+pub(crate) fn caveats(sides: &[&SideReport], conditions: &Conditions) -> Caveats {
     let untested = sides.iter().filter(|side| !side.verdict.is_tested());
     let untested = untested.map(|side| format!("the strategy {}", side.name)).collect();
-    let mut caveats = Caveats {
-        surroundings,
-        untested,
-        lateness,
-        is_debug_build: profiles.is_debug_shop(),
-        ..Caveats::default()
-    };
+    let mut caveats = Caveats { untested, ..Caveats::new(conditions) };
     sides.iter().flat_map(|side| &side.rounds).for_each(|round| caveats.add_buyers_of(round));
     caveats
 }
@@ -45,10 +36,9 @@ impl Costs {
     pub(crate) fn explanation(
         &self,
         settings: &Settings,
-        shop: &str,
-        sides: &[SideReport],
+        Conditions { short_name: shop, was_stopped, .. }: &Conditions,
+        sides: &[&SideReport],
         caveats: &Caveats,
-        was_stopped: bool,
     ) -> Explanation {
         let Settings { plan, load, schedule, rounds, .. } = settings;
         let buyers = match schedule.rate {
@@ -57,9 +47,8 @@ impl Costs {
         };
         let seats = plural(plan.events * plan.capacity, "seat");
         let events = if plan.events > 1 { format!(" in {} events", plan.events) } else { String::new() };
-        let shop = shop.trim_start_matches("a new shop on ");
-        let rounds = if was_stopped { "Stopped early".to_owned() } else { plural(rounds, "round") };
-        let caption = format!("{buyers} want {} of {seats}{events}, on {shop}. {rounds}.", load.carts);
+        let rounds = if *was_stopped { String::new() } else { format!(" {}.", plural(rounds, "round")) };
+        let caption = format!("{buyers} want {} of {seats}{events}, on {shop}.{rounds}", load.carts);
 
         let mut why = Vec::new();
         if caveats.lateness.is_none() && !was_stopped {

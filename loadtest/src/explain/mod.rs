@@ -8,7 +8,6 @@ pub(crate) mod comparison;
 pub(crate) mod conclusion;
 pub(crate) mod costs;
 pub(crate) mod explanation;
-pub(crate) mod k6_outcome;
 pub(crate) mod sale;
 pub(crate) mod script;
 pub(crate) mod suggested_command;

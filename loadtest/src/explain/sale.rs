@@ -10,8 +10,8 @@ use crate::cli::CommandLine;
 use crate::explain::caveats::{Caveats, DOUBLE_CHARGES, LAST_SEAT};
 use crate::explain::explanation::{Explanation, truncate_reason, why_unknown};
 use crate::explain::suggested_command::SuggestedCommand;
+use crate::measurements::conditions::Conditions;
 use crate::measurements::stats::TicketStats;
-use crate::measurements::surroundings::Surroundings;
 use crate::measurements::threshold::Threshold;
 use crate::plan::sale::advice::{Advice, Load};
 
@@ -55,7 +55,6 @@ pub(crate) struct AuditedSale<'a> {
     pub(crate) thresholds: &'a [Threshold],
     pub(crate) report: &'a RoundReport,
     pub(crate) tickets: &'a TicketStats,
-    pub(crate) is_cut_short: bool,
 }
 
 /// A sale to suggest next.
@@ -67,12 +66,12 @@ struct FollowUp {
 
 impl AuditedSale<'_> {
     /// Collects what limits the result: disruptions, unserved buyers, and races that the sale did not test.
-    pub(crate) fn caveats(&self, surroundings: Surroundings, is_debug_build: bool) -> Caveats {
+    pub(crate) fn caveats(&self, conditions: &Conditions) -> Caveats {
         let Protections { seats, charges, .. } = self.report.protections;
         let untested = [(LAST_SEAT, seats), (DOUBLE_CHARGES, charges)].into_iter();
         let untested =
             untested.filter(|(_, verdict)| !verdict.is_tested()).map(|(race, _)| race.to_owned()).collect();
-        let mut caveats = Caveats { surroundings, untested, is_debug_build, ..Caveats::default() };
+        let mut caveats = Caveats { untested, ..Caveats::new(conditions) };
         caveats.add_buyers_of(self.report);
         caveats
     }
@@ -137,9 +136,6 @@ impl AuditedSale<'_> {
         // If only the charges are wrong, mention them first.
         if oversold == Some(0) && sold_but_offered == 0 && double_charged > Some(0) {
             sentences.reverse();
-        }
-        if self.is_cut_short {
-            sentences.push("The sale was stopped early.".to_owned());
         }
         sentences.join(" ")
     }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use service_kit::profile;
 
 /// The profiles that the shop and the load test were built with, such as `debug`, `demo` or `release`.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Profiles {
     /// The shop's profile, or `unknown` if it does not report one.
     pub shop: String,

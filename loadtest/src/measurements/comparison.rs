@@ -7,9 +7,8 @@ use buyers::SideReport;
 use serde::Serialize;
 use service_kit::Machine;
 
-use super::build_profiles::Profiles;
+use super::conditions::Conditions;
 use super::experiment_report::ExperimentReport;
-use super::surroundings::Surroundings;
 use super::timeline::Timeline;
 use crate::experiment::Experiment;
 
@@ -18,16 +17,12 @@ use crate::experiment::Experiment;
 pub(crate) struct Comparison {
     /// This program's version and build profile.
     pub version: String,
-    /// Both programs' build profiles. A debug build's timings are not representative.
-    pub profiles: Profiles,
     /// The machine that ran the load test.
     pub machine: Machine,
-    /// The shop and its database, such as "a new shop on SQLite".
-    pub shop: String,
     /// A prose description of the round settings and the shop.
     pub settings: String,
-    /// Faults and outages on the shop that the experiments did not cause.
-    pub surroundings: Surroundings,
+    #[serde(flatten)]
+    pub conditions: Conditions,
     /// The experiments that were run.
     pub experiments: Vec<ExperimentReport>,
     /// Each strategy's sales in the first round of `last-tickets`.

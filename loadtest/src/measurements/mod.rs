@@ -6,9 +6,11 @@
 pub(crate) mod build_profiles;
 pub(crate) mod cell;
 pub(crate) mod comparison;
+pub(crate) mod conditions;
 pub(crate) mod costs;
 pub(crate) mod experiment_report;
 pub(crate) mod lateness;
+pub(crate) mod script_run;
 pub(crate) mod stats;
 pub(crate) mod surroundings;
 pub(crate) mod threshold;

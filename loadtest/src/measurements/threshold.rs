@@ -4,6 +4,7 @@
 //! overall latency. This module measures audit counts, the request rate and the time to a ticket. The judge
 //! gives the verdicts.
 
+pub(crate) mod compare;
 mod ticket_time;
 #[cfg(test)]
 mod verdict_tests;

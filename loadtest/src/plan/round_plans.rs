@@ -116,6 +116,53 @@ pub(crate) fn shared_settings(experiment: Experiment, args: &CompareArgs) -> Str
     format!("{}, {seats}{each}, {}", plural(plan.buyers, "buyer"), settings.join(", "))
 }
 
+/// Describes the number and size of the rounds in a few sentences. `target` is the shop's name.
+pub(crate) fn describe_settings(args: &CompareArgs, target: &str) -> String {
+    // `traffic` runs once per arrival rate, and is described separately.
+    let except_traffic = args.experiments.iter().filter(|experiment| **experiment != Experiment::Traffic);
+    let rounds = except_traffic.map(|&experiment| self::rounds(experiment, args)).max().unwrap_or(1);
+
+    let mut text = describe_rounds(args, rounds);
+    text += &format!(", seed {}, {target}", args.seed);
+    if args.experiments.contains(&Experiment::LastTickets) {
+        let events =
+            if args.events > 1 { format!("each of {} events", args.events) } else { "one event".to_owned() };
+        text += &format!(
+            ". The last tickets: {} for {} of {events}",
+            plural(args.buyers, "buyer"),
+            plural(args.capacity, "seat")
+        );
+    }
+    if args.widen_ms > 0 {
+        text += &format!(", {} ms of delay between read and write", args.widen_ms);
+    }
+    if let Some(key) = args.payment_key {
+        text += &format!(", payment keys: {key}");
+    }
+
+    text + if rounds > 1 { ". Counts are lowest–highest, times and speeds are medians." } else { "." }
+}
+
+/// Says that each side ran `rounds` rounds, and names the experiments that are exceptions.
+fn describe_rounds(args: &CompareArgs, rounds: u32) -> String {
+    let mut text = format!("{} of each side", plural(rounds, "round"));
+    let mut single_round_notes = Vec::new();
+    if args.experiments.contains(&Experiment::PausedHolder) {
+        single_round_notes.push("1 of the paused holder");
+    }
+    if args.experiments.contains(&Experiment::LeaderFails) {
+        single_round_notes.push("1 of the failing leader");
+    }
+    if rounds > 1 && !single_round_notes.is_empty() {
+        text += &format!(" ({})", single_round_notes.join(", "));
+    }
+    if args.experiments.contains(&Experiment::Traffic) {
+        text +=
+            if args.experiments.len() == 1 { " at each rate" } else { ", and 1 at each rate of the traffic" };
+    }
+    text
+}
+
 /// Returns the plan that the sides start from.
 fn base_plan(experiment: Experiment, args: &CompareArgs) -> Plan {
     let fault = |point: &str, effect| FaultSpec { point: point.to_owned(), effect, percent: 100 };

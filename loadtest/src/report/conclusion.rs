@@ -31,7 +31,7 @@ struct Banner<'a> {
 impl Banner<'_> {
     /// Returns a check's rule. A sale's `audit (STRATEGY)` is spelled out, but programs match it in the JSON.
     fn rule(&self, check: &Check) -> String {
-        match check.rule.strip_prefix("audit (").and_then(|rest| rest.strip_suffix(')')) {
+        match check.strategy {
             Some(strategy) => format!("audit of the sale with --strategy {strategy}"),
             None => check.rule.clone(),
         }
@@ -66,7 +66,7 @@ impl Conclusion {
         self.colored_text(Colors::Off)
     }
 
-    pub(super) fn colored_text(&self, colors: Colors) -> String {
+    pub(crate) fn colored_text(&self, colors: Colors) -> String {
         let thresholds = self.checks.iter().filter(|check| check.kind == Kind::Threshold);
         let lines = thresholds.map(|Check { rule, verdict, observed, .. }| match verdict {
             Verdict::Pass => format!("threshold met: {rule}, it was {observed}\n"),

@@ -13,6 +13,7 @@ use serde_json::json;
 use super::reserved_files::{ReportFile, read_json};
 
 /// The copies, such as `report.last-complete.html`.
+#[derive(Default)]
 pub(crate) struct LastComplete(Vec<PathBuf>);
 
 impl LastComplete {
@@ -31,9 +32,9 @@ impl LastComplete {
         Ok(Self(files.into_iter().map(|path| copy_of(path)).collect()))
     }
 
-    /// Deletes the copies, unless this run's report is incomplete, too.
-    pub(crate) fn replace_with(self, verdict: Verdict) {
-        for copy in self.0.iter().filter(|_| verdict != Verdict::Incomplete) {
+    /// Deletes the copies, because this run has finished.
+    pub(crate) fn delete(&self) {
+        for copy in &self.0 {
             // A copy that stays is harmless.
             let _ = fs::remove_file(copy);
         }

@@ -95,8 +95,8 @@ async fn with_stalled_outputs_a_comparison_writes_its_report_and_waits_for_the_r
     assert_eq!(sigint_status, Some(exit::ERROR));
 
     let position = |part| output.find(part).unwrap();
-    assert!(position("round 1/") < position("wrote "), "the order is kept: {output}");
-    assert!(position("wrote ") < position("Version "), "the order is kept: {output}");
+    assert!(position("round 1/") < position("Version "), "the order is kept: {output}");
+    assert!(position("Version ") < position("wrote "), "the order is kept: {output}");
 }
 
 #[tokio::test]

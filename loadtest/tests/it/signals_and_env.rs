@@ -67,7 +67,7 @@ async fn a_run_that_is_cut_short_gives_status_3() {
 
     tokio::join!(
         // After Ctrl-C, a running sale still does its audit, and so has its own error message.
-        check(sale, "INT", "the sale was stopped early"),
+        check(sale, "INT", "the run was stopped early"),
         check(sale, "TERM", "interrupted"),
         check(&sale_before_its_first_buyer, "INT", "interrupted"),
         check(compare, "INT", "interrupted"),

@@ -1,6 +1,9 @@
 //! One situation gets one verdict, whichever entry point sends its buyers.
 //!
 //! Each test prepares a real shop, and [`verify`] runs its table through all [`Entry`] points.
+//! `strategies` has the rows for several strategies, and for each way in which a run can end.
+
+mod strategies;
 
 use std::path::Path;
 

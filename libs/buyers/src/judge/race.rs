@@ -39,6 +39,12 @@ pub(super) fn check(evidence: &Evidence, contention: Contention, checks: &Checks
 
     let (id, subject, (verdict, detail)) = match &evidence.race {
         Race::LastSeat => (Id::Race, Seats, last_seat),
+        _ if was_substituted(evidence) => {
+            let expected = evidence.plan.charge_strategy();
+            let why =
+                format!("the shop did not use the charge strategy {expected}: a service has no --lock-urls");
+            (Id::Race, Money, (Untested, why))
+        }
         Race::DoubleClick => (Id::Race, Money, double_click),
         // A double click tests a strategy only through the charge strategy that it brings.
         Race::Scripted if contention.double_clicks > 0 && evidence.plan.charge_strategy.is_none() => {
@@ -65,6 +71,18 @@ pub(super) fn check(evidence: &Evidence, contention: Contention, checks: &Checks
         Race::HeldLock(observed) => (Id::HeldLock, Seats, lock_survival::check(evidence, observed, checks)),
     };
     RaceCheck { id, subject, verdict, detail }
+}
+
+/// Whether the shop used another protection than the lock under test, which would then get the credit.
+pub(super) fn was_substituted(evidence: &Evidence) -> bool {
+    let service = match evidence.race {
+        Race::DoubleClick => "checkout",
+        Race::DuplicatePayment => "billing",
+        _ => return false,
+    };
+    evidence.plan.charge_strategy.is_some_and(|expected| {
+        evidence.charge_strategy() != expected || evidence.lock_use.without_lock.contains(service)
+    })
 }
 
 impl RaceCheck {

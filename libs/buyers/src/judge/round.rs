@@ -26,6 +26,8 @@ pub struct Protections {
     pub has_raced: bool,
     /// Whether the race is about a lock, but retries caused all extra charges. They say nothing about it.
     pub has_only_retry_charges: bool,
+    /// Whether the shop used another protection than the one that the race should test.
+    pub was_substituted: bool,
     /// How often buyers competed.
     pub contention: Contention,
 }
@@ -70,7 +72,16 @@ pub fn round(evidence: &Evidence) -> RoundReport {
     };
 
     checks.extend(race.to_check());
-    let protections = Protections { seats, charges, tested, has_raced, has_only_retry_charges, contention };
+    let was_substituted = race::was_substituted(evidence);
+    let protections = Protections {
+        seats,
+        charges,
+        tested,
+        has_raced,
+        has_only_retry_charges,
+        was_substituted,
+        contention,
+    };
     let mut report = RoundReport::new(evidence, checks, verdict, protections);
     report.reason = round_reason(&report, &race);
     report

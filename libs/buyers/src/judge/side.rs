@@ -77,8 +77,11 @@ pub fn sides(sides: Vec<Side>, control: Option<Control>) -> Vec<SideReport> {
 }
 
 /// Returns the verdict on an experiment: on all its sides together. `Damage` means that no side passed.
-pub fn experiment(sides: &[SideReport]) -> Verdict {
-    if let [side] = sides {
+///
+/// This is the only ranking of strategies. A strategy's rounds follow the order of [`Verdict`].
+pub fn experiment<'a>(sides: impl IntoIterator<Item = &'a SideReport>) -> Verdict {
+    let sides = Vec::from_iter(sides);
+    if let [side] = sides[..] {
         return side.verdict;
     }
     // A side without a guarantee can never pass, so its luck does not make the experiment untested.
@@ -88,14 +91,15 @@ pub fn experiment(sides: &[SideReport]) -> Verdict {
 }
 
 impl Side {
+    /// Returns a strategy's side, without rounds.
+    pub fn new(strategy: Strategy, unavailable: Option<String>) -> Self {
+        Self { setting: strategy.name(), strategy, rounds: Vec::new(), unavailable }
+    }
+
     /// Returns the side that consists of this one round.
     pub fn of_round(round: RoundReport) -> Self {
-        Self {
-            setting: round.strategy.name(),
-            strategy: round.strategy,
-            rounds: vec![round],
-            unavailable: None,
-        }
+        let side = Self::new(round.strategy, None);
+        Self { rounds: vec![round], ..side }
     }
 
     /// Returns the greatest verdict of any round on the protection that the experiment tests.
@@ -109,6 +113,7 @@ impl Side {
         let worst = rounds.iter().map(|round| round.verdict).max().unwrap_or(Skipped);
         let has_raced = rounds.iter().any(|round| round.protections.has_raced);
         let has_only_retry_charges = rounds.iter().any(|round| round.protections.has_only_retry_charges);
+        let substituted = rounds.iter().find(|round| round.protections.was_substituted);
         let because = |verdict| (verdict, side_reason(verdict, rounds));
 
         let mut is_lucky = false;
@@ -116,6 +121,7 @@ impl Side {
             (Skipped, _, reason, _) => (Skipped, reason.unwrap_or_else(|| "no round was run".into())),
             // A violation stands, even if the side became unavailable later.
             (Fail, ..) => because(Fail),
+            _ if let Some(round) = substituted => (Skipped, round.reason.clone()),
             (_, _, Some(why), _) => (Unknown, format!("not available after round {}: {why}", rounds.len())),
             (_, Damage, ..) => because(Damage),
             (Unknown, ..) | (_, Unknown, ..) => because(Unknown),

@@ -106,8 +106,12 @@ fn side(rounds: Vec<RoundReport>) -> SideReport {
 
 /// Returns the exit status of a run that has only these sides, each as a separate part.
 fn exit_status(sides: &[SideReport]) -> u8 {
-    let part = |sides| Part { name: String::new(), summary: String::new(), sides, thresholds: Vec::new() };
-    run(Run { parts: sides.chunks(1).map(part).collect(), ..Run::default() }).exit_status
+    run(&Run { parts: &Vec::from_iter(sides.iter().cloned().map(own_experiment)), ..Run::default() })
+        .exit_status
+}
+
+fn own_experiment(side: SideReport) -> Part {
+    Part { experiment: Some(String::new()), sides: vec![side], ..Part::default() }
 }
 
 #[test]

@@ -24,6 +24,8 @@ pub(crate) type Outputs = Vec<(String, Vec<u8>)>;
 /// The verdict on a threshold at the end of a test.
 #[derive(Debug, Clone)]
 pub struct ThresholdResult {
+    /// The metric's name, without tags.
+    pub metric: String,
     /// The metric and the condition, such as `http_req_duration: p(95)<500`.
     pub rule: String,
     /// The measured value with its unit, or `no samples`.
@@ -39,6 +41,7 @@ impl ThresholdResult {
         let metric = &data["metrics"][&verdict.series];
         let value = verdict.has_samples.then_some(verdict.value);
         Self {
+            metric: verdict.metric.clone(),
             rule: format!("{}: {}", verdict.series, verdict.threshold.source),
             observed: value.map_or("no samples".to_owned(), |value| text::format_value(data, metric, value)),
             value,

@@ -34,7 +34,7 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict], is_full: bool) -> Stri
     }
     for verdicts in verdicts.chunk_by(|a, b| a.series == b.series) {
         text += &format!("\n    {}\n", verdicts[0].series);
-        for Verdict { threshold, series, value, has_samples, is_met } in verdicts {
+        for Verdict { threshold, series, value, has_samples, is_met, .. } in verdicts {
             let value = format_value(data, &data["metrics"][series], *value);
             let remark = if *has_samples { "" } else { " (no samples)" };
             let source = &threshold.source;

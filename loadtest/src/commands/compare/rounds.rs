@@ -4,11 +4,8 @@
 //! all buyers arrive at once. The sides' bursts are interleaved, and their order rotates each round, so that
 //! a machine slowdown affects them all.
 
-use anyhow::bail;
 use buyers::failover::{self, Failover};
-use buyers::{
-    Evidence, Plan, Progress, RoundReport, RunId, Shop, ShopError, held_lock, judge, paused, round,
-};
+use buyers::{Plan, Progress, RoundReport, RunId, Shop, ShopError, held_lock, judge, paused, round};
 
 use super::progress_meter::ProgressMeter;
 use crate::cli::CompareArgs;
@@ -118,25 +115,8 @@ impl Rounds<'_> {
         let round = round::play(self.shop, plan, &progress, burst);
         let evidence = self.meter.show_during(label, &progress, round).await?;
 
-        if self.used_other_protection(&evidence) {
-            let expected = plan.charge_strategy();
-            let detail =
-                format!("the shop did not use the charge strategy {expected}: a service has no --lock-urls");
-            bail!(ShopError::StrategyUnavailable { detail });
-        }
-
         let report = RoundReport { goose_requests, ..judge::round(&evidence) };
         Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
-    }
-
-    /// Whether the shop used a different protection than the lock under test. The result would then be
-    /// wrongly credited to that lock.
-    fn used_other_protection(&self, evidence: &Evidence) -> bool {
-        if !self.experiment.tests_charge_lock() {
-            return false;
-        }
-        let used_other_strategy = evidence.charge_strategy() != evidence.plan.charge_strategy();
-        used_other_strategy || evidence.lock_use.without_lock.contains(self.experiment.service())
     }
 
     /// Runs the first test of `leader-fails`: a sale during which the lock cluster's leader is partitioned.

@@ -42,6 +42,7 @@ pub(super) fn read_cases(path: &Path) -> anyhow::Result<Vec<Check>> {
         verdict: result,
         observed: text,
         value: None,
+        strategy: None,
     };
     Ok(cases.into_iter().map(to_check).collect())
 }

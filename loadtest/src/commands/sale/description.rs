@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use buyers::{Burst, Evidence, PurchaseResponse, RoundReport};
 use ticketing_types::plural;
 
-use crate::measurements::build_profiles::Profiles;
+use crate::measurements::conditions::Conditions;
 use crate::measurements::stats::{Latencies, PercentileMethod, RunStats, TicketStats, sold_but_offered};
-use crate::measurements::surroundings::Surroundings;
 use crate::plan::sale::advice::Load;
 use crate::plan::sale::schedule::Schedule;
 use crate::send::purchases;
@@ -43,9 +42,7 @@ pub(super) fn latencies_ms(burst: &Burst, predicate: fn(&PurchaseResponse) -> bo
 pub(super) fn add_settings(
     stats: &mut RunStats,
     evidence: &Evidence,
-    shop: &str,
-    profiles: &Profiles,
-    surroundings: &Surroundings,
+    Conditions { shop, profiles, surroundings, .. }: &Conditions,
 ) {
     let plan = &evidence.plan;
     let charge_strategy = evidence.charge_strategy();

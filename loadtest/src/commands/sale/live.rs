@@ -18,6 +18,7 @@ use super::state::SaleState;
 use super::tally::Tally;
 use crate::measurements::stats::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
 use crate::plan::sale::schedule::Schedule;
+use crate::report::goose_files::prints_tables_itself;
 use crate::send::purchases::is_sale;
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
@@ -66,9 +67,7 @@ impl<'a> LiveView<'a> {
         console::colors_enabled_stderr();
         let terminal = Term::read_write_pair(std::io::stdin(), kit_output::stderr());
         let can_draw = terminal.is_term() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
-        // With these options, goose prints its tables during the sale.
-        let goose_prints = config.running_metrics.is_some() || config.no_autostart;
-        let terminal = (can_draw && !goose_prints).then_some(terminal);
+        let terminal = (can_draw && !prints_tables_itself(config)).then_some(terminal);
         Self {
             sale,
             schedule,

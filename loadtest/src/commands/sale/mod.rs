@@ -10,67 +10,47 @@
 //! | `strategies` | repeats the sale for each of `--strategies` |
 //! | `dispatcher` | assigns buyers to events |
 //! | `live`, `tally` | show progress, from running response counts |
-//! | `signals` | handles Ctrl-C and SIGTERM |
-//! | `description`, `terminal` | produce the statistics and the terminal summary |
+//! | `description` | collects the statistics for the reports |
 
 mod description;
 mod dispatcher;
 mod live;
-mod signals;
 mod state;
 mod strategies;
 mod tally;
-mod terminal;
 
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 
-use anyhow::{Context as _, bail, ensure};
-use buyers::judge::{self, EXIT_INCOMPLETE, Part, Side};
-use buyers::{Evidence, Plan, Progress, RoundReport, SideReport, Verdict, round};
+use anyhow::{Context as _, ensure};
+use buyers::judge::{self, Part, Side};
+use buyers::{Evidence, Plan, Progress, RoundReport, Shop, round};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
-use kit_output::{errln, out};
+use kit_output::errln;
 use service_kit::input::without_password;
 
 use self::live::LiveView;
-use self::signals::Signals;
 use self::state::SaleState;
-use super::health_probe;
+use super::load_test::{INTERRUPTED, LoadTest};
+use super::results::{Figures, Results, Sale};
+use super::signals::Signals;
+use super::venue::Venue;
 use crate::cli::SaleArgs;
-use crate::explain::caveats::Caveats;
-use crate::explain::conclusion::Conclusion;
-use crate::explain::sale::AuditedSale;
-use crate::measurements::build_profiles::Profiles;
-use crate::measurements::lateness::Lateness;
 use crate::measurements::stats::{RunStats, TicketStats};
-use crate::measurements::surroundings::Surroundings;
-use crate::plan::sale::advice::Load;
 use crate::plan::sale::schedule::Schedule;
 use crate::plan::sale::toml_script::Script;
 use crate::plan::sale::{Settings, forecast, merge_settings};
 use crate::report;
-use crate::report::goose_files::{GooseReports, TableCorrector, check_inputs_are_kept};
-use crate::report::reserved_files::ReservedFiles;
+use crate::report::goose_files::{GooseReports, TableCorrector, check_inputs_are_kept, prints_tables_itself};
 use crate::send::output_filter::OutputFilter;
 use crate::send::{purchases, runner};
-use crate::target::Target;
 
 /// The port of goose's dashboard, unless `--dashboard-port` is given.
 const DEFAULT_DASHBOARD_PORT: u16 = 5118;
-
-/// The shop of a run, and what is known about it.
-struct Venue {
-    target: Target,
-    profiles: Profiles,
-    /// How late the load generator has been, over all rounds.
-    lateness: Lateness,
-    /// The current round's buyers, for the Ctrl-C handler.
-    buyers_started: Arc<AtomicU32>,
-}
 
 /// One sale after its audit.
 struct Round {
@@ -80,32 +60,11 @@ struct Round {
     report: RoundReport,
     tickets: TicketStats,
     thresholds: Vec<judge::Threshold>,
-    is_cut_short: bool,
 }
 
-/// A single sale with its verdict.
-struct FinishedSale {
-    metrics: GooseMetrics,
-    stats: RunStats,
-    audit: Vec<SideReport>,
-    profiles: Profiles,
-    conclusion: Conclusion,
-}
-
-/// Runs the sale and the audit, and returns the exit status.
+/// Runs the sale, and returns the exit status. An error means that the command was rejected.
 pub async fn run(args: SaleArgs) -> anyhow::Result<u8> {
     let signals = Signals::watch().context("cannot watch for signals")?;
-    let buyers_started = Arc::new(AtomicU32::new(0));
-    // Dropping the sale stops the shop that it started.
-    tokio::select! {
-        biased;
-        () = signals.interruption(&buyers_started) => bail!("interrupted"),
-        status = check_and_sell(args, Arc::clone(&buyers_started)) => status,
-    }
-}
-
-/// Validates the flags and the script, reserves the report files, and runs the sale.
-async fn check_and_sell(args: SaleArgs, buyers_started: Arc<AtomicU32>) -> anyhow::Result<u8> {
     let goose = &args.goose;
     // With these options goose sends no buyer, so it needs no shop.
     if goose.list || goose.scenarios_list || goose.version {
@@ -128,118 +87,65 @@ async fn check_and_sell(args: SaleArgs, buyers_started: Arc<AtomicU32>) -> anyho
     };
     let mut settings = merge_settings(&args, script)?;
     let reports = GooseReports::take_over(&mut settings.config).await?;
-    let mut reserved = ReservedFiles::reserve(reports.files.clone(), EXIT_INCOMPLETE)?;
-    reserved.record_error(script_result)?;
+    let mut test = LoadTest::begin(signals, reports.files.clone(), args.strict)?;
 
-    let status = async {
-        let venue = Venue::open(&args, &mut settings, buyers_started).await?;
-        if !settings.strategies.is_empty() {
-            return strategies::compare(&args, &settings, venue, &reports, &mut reserved).await;
-        }
-        report_results(&args, &single_sale(&args, &settings, venue).await?, &reports, &mut reserved)
+    let sale = Sale { args: &args, settings: &settings, reports: &reports };
+    let results = match script_result {
+        Err(error) => Err(error),
+        Ok(()) if settings.strategies.is_empty() => send(&mut test, sale).await,
+        Ok(()) => strategies::send(&mut test, sale).await,
     };
-    let status = status.await;
-    reserved.record_error(status)
+    Ok(test.finish(results).await)
 }
 
-/// Prints the summary, writes the reports, and returns the exit status.
-fn report_results(
-    args: &SaleArgs,
-    finished: &FinishedSale,
-    reports: &GooseReports,
-    reserved: &mut ReservedFiles,
-) -> anyhow::Result<u8> {
-    let conclusion = &finished.conclusion;
-    out!("{}", terminal::text(args, finished, reports));
+/// Runs a single sale.
+async fn send<'a>(test: &mut LoadTest, sale: Sale<'a>) -> anyhow::Result<Results<'a>> {
+    let mut round = None;
+    let conditions = test.send(async |venue| {
+        let (shop, config) = open(venue, sale).await?;
+        round = Some(sell(venue, &shop, &config, sale.settings, &sale.settings.plan).await?);
+        Ok(())
+    });
+    let conditions = conditions.await?;
 
-    write_reports(conclusion, reports.render(conclusion, Some(&finished.stats))?, reports, reserved)
+    let Round { metrics, mut stats, evidence, report, thresholds, .. } = round.context(INTERRUPTED)?;
+    description::add_settings(&mut stats, &evidence, &conditions);
+    let side = judge::sides(vec![Side::of_round(report)], None).remove(0);
+    let figures = Figures::Sale { sale, metrics: metrics.into(), stats: stats.into() };
+    Ok(Results { parts: vec![Part::of_strategy(side, thresholds, true)], conditions, figures })
 }
 
-/// Writes the reports, prints the result, and returns the exit status.
-fn write_reports(
-    conclusion: &Conclusion,
-    contents: Vec<Option<String>>,
-    reports: &GooseReports,
-    reserved: &mut ReservedFiles,
-) -> anyhow::Result<u8> {
-    reserved.write(conclusion, contents)?;
-    for file in &reports.files {
-        errln!("wrote {}", report::host_path(&file.path).display());
+/// Opens the shop. Returns it, and goose's options with that host.
+async fn open(venue: &mut Venue, sale: Sale<'_>) -> anyhow::Result<(Shop, GooseConfiguration)> {
+    let Settings { config, schedule, plan, load, .. } = sale.settings;
+    let mut config = config.clone();
+    let mut shop = sale.args.shop.clone();
+    shop.target = shop.target.or(config.host.take());
+    let shop = venue.open(&shop).await?;
+    config.host = Some(without_password(shop.base()));
+
+    announce_dashboard(&mut config)?;
+    // With --no-autostart, a controller can still change the load.
+    if let Some(warning) = forecast::warning(schedule, plan, *load).filter(|_| !config.no_autostart) {
+        let introduction = report::wrap(&format!("Warning: {}", warning.introduction()), 0);
+        errln!("{introduction}  {}", warning.flags());
     }
-
-    // In a terminal, this would repeat the explanation just above.
-    if conclusion.verdict == Verdict::Incomplete && !kit_output::stderr().is_terminal() {
-        errln!("loadtest: the sale was stopped early");
-    }
-    out!("\n{}", conclusion.text());
-    Ok(conclusion.status())
-}
-
-/// Runs one sale, and has the judge decide.
-async fn single_sale(args: &SaleArgs, settings: &Settings, mut venue: Venue) -> anyhow::Result<FinishedSale> {
-    let Settings { plan, load, thresholds, .. } = settings;
-    let mut surroundings = Surroundings::default();
-    let round = sell(&venue.target, settings, plan, &venue.buyers_started, &mut venue.lateness);
-    let Round { metrics, mut stats, evidence, report, tickets, thresholds: measured, is_cut_short } =
-        health_probe::watch(&venue.target, &mut surroundings, round).await?;
-    description::add_settings(&mut stats, &evidence, &venue.target.name, &venue.profiles, &surroundings);
-
-    let sale =
-        AuditedSale { plan, load: *load, thresholds, report: &report, tickets: &tickets, is_cut_short };
-    let audit = judge::sides(vec![Side::of_round(report.clone())], None);
-    let name = format!("audit ({})", plan.strategy);
-    let parts = vec![Part { name, summary: sale.summary(), sides: &audit, thresholds: measured }];
-    let lateness = venue.lateness.describe();
-    let caveats =
-        Caveats { lateness: lateness.clone(), ..sale.caveats(surroundings, venue.profiles.is_debug_shop()) };
-    let run = judge::Run {
-        parts,
-        lateness,
-        is_strict: args.strict,
-        was_stopped: is_cut_short,
-        shares_thresholds: false,
-    };
-    let conclusion =
-        Conclusion::explained(judge::run(run), sale.explanation(&caveats, args.command_line()), &caveats);
-
-    venue.target.close(conclusion.verdict).await;
-    Ok(FinishedSale { metrics, stats, audit, profiles: venue.profiles, conclusion })
-}
-
-impl Venue {
-    /// Opens the shop, and makes it goose's host.
-    async fn open(
-        args: &SaleArgs,
-        settings: &mut Settings,
-        buyers_started: Arc<AtomicU32>,
-    ) -> anyhow::Result<Self> {
-        let Settings { config, schedule, plan, load, .. } = settings;
-        let mut shop = args.shop.clone();
-        shop.target = shop.target.or(config.host.take());
-        let target = Target::open(&shop).await?;
-        config.host = Some(without_password(target.shop.base()));
-
-        announce_dashboard(config)?;
-        // With --no-autostart, a controller can still change the load.
-        if !config.no_autostart {
-            warn_if_no_sellout(schedule, plan, *load);
-        }
-        let profiles = Profiles::with_shop(target.profile().await);
-        Ok(Self { target, profiles, lateness: Lateness::default(), buyers_started })
-    }
+    Ok((shop, config))
 }
 
 /// Sends the buyers of one round, audits its events, and measures the thresholds.
 async fn sell(
-    target: &Target,
+    venue: &mut Venue,
+    shop: &Shop,
+    config: &GooseConfiguration,
     settings: &Settings,
     plan: &Plan,
-    buyers_started: &Arc<AtomicU32>,
-    lateness: &mut Lateness,
 ) -> anyhow::Result<Round> {
-    let Settings { config, schedule, load, .. } = settings;
+    let Settings { schedule, load, .. } = settings;
+    let Venue { buyers_started, conditions, .. } = venue;
     buyers_started.store(0, Ordering::Relaxed);
-    let sale = Arc::new(SaleState::new(&target.shop, plan, settings, Arc::clone(buyers_started), *lateness));
+    let sale =
+        Arc::new(SaleState::new(shop, plan, settings, Arc::clone(buyers_started), conditions.lateness));
     let mut live = LiveView::new(&sale, config, schedule);
     live.is_announced = !settings.strategies.is_empty();
     let mut metrics = GooseMetrics::default();
@@ -251,14 +157,14 @@ async fn sell(
         ensure!(burst.requests().next().is_some(), "no buyer received a response");
         Ok(burst)
     };
-    let evidence = round::play(&target.shop, plan, &Progress::default(), send_buyers).await?;
+    let evidence = round::play(shop, plan, &Progress::default(), send_buyers).await?;
     let report = judge::round(&evidence);
-    *lateness = sale.lateness().await;
+    conditions.lateness = sale.lateness().await;
 
     let tickets = description::tickets(&evidence, &report);
-    let is_cut_short = is_cut_short(&metrics, schedule, report.buyers as usize);
+    conditions.was_stopped = is_cut_short(&metrics, schedule, report.buyers as usize);
     stats.options = description::load_options(schedule, *load);
-    if is_cut_short {
+    if conditions.was_stopped {
         stats.options.insert("length".to_owned(), format!("stopped after {:.1} s", stats.seconds));
     }
     stats.hosts = Vec::from_iter(config.host.clone());
@@ -266,13 +172,7 @@ async fn sell(
     stats.ticket_latencies_ms = description::latencies_ms(&evidence.burst, purchases::is_sale);
     let thresholds =
         settings.thresholds.iter().map(|it| it.measure(&metrics.thresholds, &report, &stats)).collect();
-    Ok(Round { metrics, stats, evidence, report, tickets, thresholds, is_cut_short })
-}
-
-fn warn_if_no_sellout(schedule: &Schedule, plan: &Plan, load: Load) {
-    let Some(warning) = forecast::warning(schedule, plan, load) else { return };
-    let introduction = report::wrap(&format!("Warning: {}", warning.introduction()), 0);
-    errln!("{introduction}  {}", warning.flags());
+    Ok(Round { metrics, stats, evidence, report, tickets, thresholds })
 }
 
 /// With `--dashboard`, checks that the port is free, stores it in `config`, and prints the address.
@@ -305,11 +205,6 @@ async fn run_goose(config: GooseConfiguration, sale: &Arc<SaleState>) -> anyhow:
         Some(tables.correct(line, || sale_for_filter.seconds()))
     })?;
     runner::run(config, sale.scenario()).await
-}
-
-/// Whether goose prints its own tables during the sale.
-fn prints_tables_itself(config: &GooseConfiguration) -> bool {
-    config.running_metrics.is_some() || config.no_autostart
 }
 
 /// Whether Ctrl-C or a controller stopped the sale early. With `--iterations`, goose also reports a normal

@@ -13,7 +13,6 @@ use crate::compare::judge_experiment;
 use crate::experiment::Experiment;
 use crate::explain::conclusion::Conclusion;
 use crate::explain::explanation::Explanation;
-use crate::measurements::build_profiles::Profiles;
 use crate::measurements::comparison::Comparison;
 use crate::measurements::experiment_report::ExperimentReport;
 use crate::measurements::surroundings::Surroundings;
@@ -89,6 +88,7 @@ pub(crate) fn with_verdict(round: RoundReport, verdict: Verdict) -> RoundReport 
         tested: verdict,
         has_raced: true,
         has_only_retry_charges: false,
+        was_substituted: false,
         contention: Contention { last_seats: 1, double_clicks: 1 },
     };
     RoundReport { verdict, protections, ..round }
@@ -125,11 +125,9 @@ pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
         std::sync::LazyLock::new(service_kit::Machine::describe);
     Comparison {
         version: String::new(),
-        profiles: Profiles::with_shop("release".to_owned()),
         machine: MACHINE.clone(),
-        shop: String::new(),
         settings: String::new(),
-        surroundings: Surroundings::default(),
+        conditions: Default::default(),
         experiments: experiments.to_vec(),
         timelines: Vec::new(),
     }

@@ -22,12 +22,8 @@ const NAMED_EXPERIMENTS_MAX: usize = 2;
 impl Comparison {
     /// Collects the unserved buyers, faults and untested cases of all experiments.
     pub(crate) fn caveats(&self) -> Caveats {
-        let mut caveats = Caveats {
-            surroundings: self.surroundings.clone(),
-            untested: self.experiments.iter().filter_map(super::gaps::gap).collect(),
-            is_debug_build: self.profiles.is_debug_shop(),
-            ..Caveats::default()
-        };
+        let untested = self.experiments.iter().filter_map(super::gaps::gap).collect();
+        let mut caveats = Caveats { untested, ..Caveats::new(&self.conditions) };
         for experiment in &self.experiments {
             for round in experiment.rounds() {
                 caveats.add_buyers_of(round);

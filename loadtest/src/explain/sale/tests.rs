@@ -10,6 +10,7 @@ use super::*;
 use crate::cli::SaleArgs;
 use crate::explain::caveats::test_support::{self, check_summary, count_before, prose};
 use crate::explain::conclusion::Conclusion;
+use crate::measurements::build_profiles::Profiles;
 use crate::report::wrap::rows;
 
 /// Terminal rows taken by the statistics, three thresholds and blank lines.
@@ -93,12 +94,13 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         let load =
             Load { users_max: 50, double_clicks: 0, is_throttled: false, carts: crate::cli::Carts::ONE_SEAT };
 
-        let audited = AuditedSale { plan, load, thresholds, report, tickets, is_cut_short: false };
-        let caveats = audited.caveats(test_support::surroundings(rng), true);
+        let audited = AuditedSale { plan, load, thresholds, report, tickets };
+        let (surroundings, profiles) = (test_support::surroundings(rng), Profiles::with_shop("debug".into()));
+        let caveats = audited.caveats(&Conditions { surroundings, profiles, ..Conditions::default() });
         let explanation = audited.explanation(&caveats, line.clone().with("strategy", strategy));
-        let sides = &judge::sides(vec![Side::of_round(report.clone())], None);
-        let part = Part { name: String::new(), summary: audited.summary(), sides, thresholds: Vec::new() };
-        let verdict = judge::run(judge::Run { parts: vec![part], ..judge::Run::default() });
+        let side = judge::sides(vec![Side::of_round(report.clone())], None).remove(0);
+        let parts = &[Part::of_strategy(side, Vec::new(), true)];
+        let verdict = judge::run(&judge::Run { parts, ..judge::Run::default() });
         let conclusion = Conclusion::explained(verdict, explanation.clone(), &caveats);
 
         check_summary(&conclusion, &[report], &caveats.surroundings);

@@ -1,18 +1,17 @@
 //! Explains the results of a script's runs in prose.
 
 mod damage;
-mod run;
 
 use buyers::{Verdict, judge};
 use ticketing_types::audit;
 use ticketing_types::{Strategy, plural};
 
-pub(crate) use self::run::{Observed, ScriptRun};
 use crate::cli::CommandLine;
 use crate::explain::caveats::{Caveats, list};
 use crate::explain::explanation::Explanation;
 use crate::explain::suggested_command::SuggestedCommand;
-use crate::measurements::surroundings::Surroundings;
+use crate::measurements::conditions::Conditions;
+use crate::measurements::script_run::ScriptRun;
 
 /// How many events' earlier sales get a note.
 const EARLIER_SALES_MAX: usize = 3;
@@ -32,23 +31,21 @@ const SENTENCES: [(Verdict, &str); 6] = [
 pub(crate) fn explanation(runs: &[ScriptRun], caveats: &Caveats, command_line: CommandLine) -> Explanation {
     // A strategy with several rounds gets its most important verdict.
     let worst_runs: Vec<_> = runs
-        .chunk_by(|a, b| a.strategy == b.strategy)
-        .filter_map(|rounds| rounds.iter().max_by_key(|run| run.verdict))
+        .chunk_by(|a, b| a.side.name == b.side.name)
+        .filter_map(|rounds| rounds.iter().max_by_key(|run| run.side.verdict))
         .collect();
 
     let mut sentences = Vec::new();
     for (state, wording) in &SENTENCES {
-        let matching_runs = worst_runs.iter().filter(|run| run.verdict == *state);
+        let matching_runs = worst_runs.iter().filter(|run| run.side.verdict == *state);
         if matches!(state, Verdict::Fail | Verdict::Damage) {
-            for ScriptRun { strategy, .. } in matching_runs {
-                sentences.push(format!(
-                    "With the strategy {strategy}, {wording}: {}.",
-                    damage_of(*strategy, runs)
-                ));
+            for strategy in matching_runs.map(|run| run.side.name) {
+                sentences
+                    .push(format!("With the strategy {strategy}, {wording}: {}.", damage_of(strategy, runs)));
             }
             continue;
         }
-        let names: Vec<_> = matching_runs.map(|run| run.strategy.name()).collect();
+        let names: Vec<_> = matching_runs.map(|run| run.side.name.name()).collect();
         if !names.is_empty() {
             sentences.push(format!("With the strategy {}, {wording}.", names.join(" or ")));
         }
@@ -61,23 +58,28 @@ pub(crate) fn explanation(runs: &[ScriptRun], caveats: &Caveats, command_line: C
 
 /// Lists the damage of all rounds with this strategy.
 fn damage_of(strategy: Strategy, runs: &[ScriptRun]) -> String {
-    let rounds: Vec<_> = runs.iter().filter(|run| run.strategy == strategy).collect();
+    let rounds: Vec<_> = runs.iter().filter(|run| run.side.name == strategy).collect();
     let damage = list(&damage::describe(rounds.iter().flat_map(|run| &run.events)));
     if rounds.len() > 1 { format!("{damage}, in {} rounds", rounds.len()) } else { damage }
 }
 
 /// Collects the runs' caveats. Buyers are not counted, because only the script knows which requests belong to
 /// the same buyer.
-pub(crate) fn caveats(runs: &[ScriptRun], surroundings: Surroundings) -> Caveats {
-    let strategies = runs.chunk_by(|a, b| a.strategy == b.strategy);
-    let inconclusive = strategies.filter(|rounds| !rounds.iter().any(|run| run.verdict.is_tested()));
-    let untested = inconclusive.map(|rounds| format!("the strategy {}", rounds[0].strategy)).collect();
-    Caveats { surroundings, untested, ..Caveats::default() }
+pub(crate) fn caveats(runs: &[ScriptRun], conditions: &Conditions) -> Caveats {
+    let strategies = runs.chunk_by(|a, b| a.side.name == b.side.name);
+    let inconclusive = strategies.filter(|rounds| !rounds.iter().any(|run| run.side.verdict.is_tested()));
+    let untested = inconclusive.map(|rounds| format!("the strategy {}", rounds[0].side.name)).collect();
+    Caveats { untested, ..Caveats::new(conditions) }
+}
+
+/// Returns a run's most important note, or else its verdict.
+pub(crate) fn finding(run: &ScriptRun) -> String {
+    notes(run).into_iter().next().unwrap_or_else(|| run.side.verdict.round_name().to_owned())
 }
 
 /// Returns the notes below the table: the audits' findings, the reasons for the verdict, and how to read the
 /// counts.
-fn notes(run: &ScriptRun) -> Vec<String> {
+pub(crate) fn notes(run: &ScriptRun) -> Vec<String> {
     let mut notes = damage::findings(&run.events);
     let Some(round) = run.side.rounds.first() else { return vec![run.side.reason.clone()] };
     let mut earlier = run.events.iter().filter_map(judge::earlier_sales);
@@ -90,7 +92,7 @@ fn notes(run: &ScriptRun) -> Vec<String> {
             notes.push(check.detail.clone());
         }
     }
-    if run.verdict == Verdict::Untested {
+    if run.side.verdict == Verdict::Untested {
         notes.push(run.side.reason.clone());
     }
 
@@ -107,5 +109,6 @@ fn notes(run: &ScriptRun) -> Vec<String> {
                     regardless of inventory's lock";
         notes.push(note.to_owned());
     }
+    notes.extend(run.failure.clone());
     notes
 }

@@ -34,6 +34,8 @@ pub(crate) struct Settings {
     /// The strategies to compare, and the rounds for each. Empty for a single sale.
     pub(crate) strategies: Vec<Strategy>,
     pub(crate) rounds: u32,
+    /// Whether the user listed the strategies, and did not ask for `all`.
+    pub(crate) are_strategies_named: bool,
 }
 
 /// Merges the flags with the script, and validates the result.
@@ -95,7 +97,8 @@ pub(crate) fn merge_settings(args: &SaleArgs, script: Option<Script>) -> anyhow:
         carts,
     };
     let rounds = args.rounds.or(script.rounds.map(|Count(rounds)| rounds)).unwrap_or(DEFAULT_ROUNDS);
-    Ok(Settings { config, schedule, plan, load, thresholds, strategies, rounds })
+    let are_strategies_named = args.given.named_strategies || !args.given.strategies;
+    Ok(Settings { config, schedule, plan, load, thresholds, strategies, rounds, are_strategies_named })
 }
 
 /// Returns the strategies to compare, each once. Fails if a flag does not go with that choice.

@@ -77,17 +77,14 @@ fn intended_damage_note(comparison: &Comparison, conclusion: &Conclusion) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::measurements::build_profiles::Profiles;
 
     #[test]
     fn text_is_html_escaped() {
         let comparison = Comparison {
             version: "<script>".to_owned(),
-            profiles: Profiles::with_shop("demo".to_owned()),
             machine: service_kit::Machine::describe(),
-            shop: String::new(),
             settings: "<script>".to_owned(),
-            surroundings: Default::default(),
+            conditions: Default::default(),
             experiments: Vec::new(),
             timelines: Vec::new(),
         };

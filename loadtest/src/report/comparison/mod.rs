@@ -14,6 +14,7 @@ use serde::Serialize;
 use super::colors::Colors;
 use super::host_path::host_path;
 use super::reserved_files::{Format, ReportFile};
+use super::wrap::wrap;
 use crate::explain::conclusion::Conclusion;
 use crate::explain::suggested_command::SuggestedCommand;
 use crate::measurements::comparison::Comparison;
@@ -26,26 +27,35 @@ struct Report<'a> {
     comparison: &'a Comparison,
 }
 
-/// Formats the explanation, table and result. Without details, they are shortened to fit one screen if
-/// possible.
+/// Formats the explanation with its table, and the line that names the report. Without details, they are
+/// shortened to fit one screen with the result, if possible.
 pub(crate) fn terminal_summary(
     comparison: &Comparison,
     conclusion: &Conclusion,
     folder: &Path,
     shows_details: bool,
     colors: Colors,
-) -> String {
+) -> [String; 2] {
     let [_, html_file] = files(folder);
     let table = summary::colored_summary(&comparison.experiments, colors);
-    let footer =
-        format!("Charts: {}\n{}", host_path(&html_file.path).display(), conclusion.colored_text(colors));
+    let footer = format!("Charts: {}\n", host_path(&html_file.path).display());
 
-    let explanation = match &conclusion.explanation {
-        Some(explanation) if shows_details => explanation.text(explanation.why.len(), &table, colors),
-        Some(explanation) => explanation.text_above(&footer, &table, colors),
+    let summary = match &conclusion.explanation {
+        Some(explanation) if shows_details => {
+            let Comparison { version, machine, conditions, settings, .. } = comparison;
+            let text = explanation.text(explanation.why.len(), &table, colors);
+            format!(
+                "{}{}\n{text}",
+                wrap(&format!("Version {version}, {machine}. {}", conditions.profiles), 0),
+                wrap(settings, 0)
+            )
+        }
+        Some(explanation) => {
+            explanation.text_above(&format!("{footer}{}", conclusion.text()), &table, colors)
+        }
         None => table,
     };
-    explanation + &footer
+    [summary, footer]
 }
 
 /// Returns the JSON and the HTML report file in `folder`.

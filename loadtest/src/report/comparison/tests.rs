@@ -11,6 +11,7 @@ use super::*;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::explain::caveats::test_support::{self, check_summary, count_before, prose};
+use crate::measurements::conditions::Conditions;
 use crate::measurements::experiment_report::ExperimentReport;
 use crate::report::scoreboard;
 use crate::report::wrap::rows;
@@ -99,7 +100,8 @@ fn random_comparison(seed: u64, args: &CompareArgs) -> Comparison {
             (name == Experiment::LeaderFails).then(|| Failover { longest_pause, ..Failover::default() });
         experiments.push(ExperimentReport { failover, ..report });
     }
-    Comparison { surroundings: test_support::surroundings(rng), ..test_support::comparison(&experiments) }
+    let conditions = Conditions { surroundings: test_support::surroundings(rng), ..Conditions::default() };
+    Comparison { conditions, ..test_support::comparison(&experiments) }
 }
 
 /// Sums the numbers in parentheses in a summary's "(buyers not served)" rows.
@@ -112,21 +114,24 @@ fn unserved_in_table(summary: &str) -> i64 {
 #[test]
 fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
     let args = testkit::parse_flags::<CompareArgs>(["compare", "--quick"]);
-    let line = args.command_line().with_reports_in(&args.out);
     let mut smooth = 0;
     let mut shortened = 0;
     let mut too_long = 0;
     for seed in 0..300 {
         let comparison = random_comparison(seed, &args);
-        let conclusion = comparison.conclude(None, &line);
+        let conditions = comparison.conditions.clone();
+        let results = crate::compare::results(&args, conditions, comparison.experiments.clone(), Vec::new());
+        let conclusion = crate::commands::conclude(&results, false);
         let explanation = conclusion.explanation.as_ref().unwrap();
         let rounds: Vec<_> = comparison.experiments.iter().flat_map(ExperimentReport::rounds).collect();
-        check_summary(&conclusion, &rounds, &comparison.surroundings);
+        check_summary(&conclusion, &rounds, &comparison.conditions.surroundings);
 
         // Colors change nothing but the escape codes.
-        let shows_details = false;
-        let text = terminal_summary(&comparison, &conclusion, &args.out, shows_details, Colors::Off);
-        let colored = terminal_summary(&comparison, &conclusion, &args.out, shows_details, Colors::On);
+        let [text, colored] = [Colors::Off, Colors::On].map(|colors| {
+            let shows_details = false;
+            terminal_summary(&comparison, &conclusion, &args.out, shows_details, colors).concat()
+                + &conclusion.colored_text(colors)
+        });
         assert_eq!(console::strip_ansi_codes(&colored), text);
 
         // The table has the unserved buyers of each side.

@@ -165,6 +165,11 @@ impl GooseReports {
     }
 }
 
+/// Whether goose prints its own tables during the sale.
+pub(crate) fn prints_tables_itself(config: &GooseConfiguration) -> bool {
+    config.running_metrics.is_some() || config.no_autostart
+}
+
 /// Restores the hosts and HTTP methods in goose's report. They are missing because we classify each response
 /// first, and then record it as a custom request.
 fn restore_requests(report: &mut Value, hosts: &[String]) {

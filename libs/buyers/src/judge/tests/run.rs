@@ -26,15 +26,10 @@ fn threshold(metric: Metric, reading: Reading) -> Threshold {
 
 /// Judges a run whose parts have these verdicts. The threshold applies to the first.
 fn judge(parts: &[Verdict], threshold: Option<Threshold>, settings: Run<'_>) -> (Verdict, u8) {
-    let sides: Vec<_> = parts.iter().map(|&verdict| side(rounds_with(&[verdict]))).collect();
-    let mut thresholds = Vec::from_iter(threshold);
-    let part = |sides| Part {
-        name: String::new(),
-        summary: String::new(),
-        sides,
-        thresholds: std::mem::take(&mut thresholds),
-    };
-    let result = run(Run { parts: sides.chunks(1).map(part).collect(), ..settings });
+    let mut parts: Vec<_> =
+        parts.iter().map(|&verdict| own_experiment(side(rounds_with(&[verdict])))).collect();
+    parts[0].thresholds.extend(threshold);
+    let result = run(&Run { parts: &parts, ..settings });
     (result.verdict, result.exit_status)
 }
 
@@ -164,8 +159,68 @@ fn the_luck_of_a_side_without_a_guarantee_neither_passes_nor_holds_back_its_expe
 fn contested_seats_count_as_a_test_even_if_the_money_had_no_guarantee() {
     let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.payment_key = Some(ticketing_types::PaymentKey::Fresh);
-    let sides = [side(vec![round(&evidence)])];
-    let part = Part { name: String::new(), summary: String::new(), sides: &sides, thresholds: Vec::new() };
-    let result = run(Run { parts: vec![part], ..Run::default() });
+    let result = run(&Run { parts: &[own_experiment(side(vec![round(&evidence)]))], ..Run::default() });
     assert_eq!((result.verdict, result.exit_status), (Untested, 0));
+}
+
+/// Judges strategies whose rounds have these verdicts, once as the sides of an experiment, once as those of a
+/// sale, and once as a script's runs. Returns the result, which must be the same.
+fn judge_strategies(strategies: &[&[Verdict]], is_named: bool, is_strict: bool) -> (Verdict, u8) {
+    let side_of = |strategy, verdicts| {
+        sides(vec![Side { rounds: rounds_with(verdicts), ..Side::new(strategy, None) }], None).remove(0)
+    };
+    let strategies = || Strategy::ALL.iter().copied().zip(strategies);
+    let whole = || strategies().map(|(strategy, verdicts)| side_of(strategy, verdicts));
+    let runs =
+        strategies().flat_map(|(strategy, verdicts)| verdicts.chunks(1).map(move |it| side_of(strategy, it)));
+    let part = |side| Part::of_strategy(side, Vec::new(), is_named);
+
+    let experiment = Part { sides: whole().collect(), is_named, ..own_experiment(side(Vec::new())) };
+    let results = [vec![experiment], whole().map(part).collect(), runs.map(part).collect()].map(|parts| {
+        let result = run(&Run { parts: &parts, is_strict, ..Run::default() });
+        (result.verdict, result.exit_status)
+    });
+    assert_eq!(results, [results[0]; 3], "{:?}", Vec::from_iter(strategies()));
+    results[0]
+}
+
+#[test]
+fn strategies_have_one_ranking() {
+    // (each strategy's rounds, whether the user named them, the result, the result with --strict)
+    let cases: [(&[&[_]], _, _, _); _] = [
+        (&[&[Damage], &[Pass]], true, (Pass, 0), (Pass, 0)),
+        (&[&[Damage], &[Pass], &[Untested]], true, (Untested, 0), (Untested, 2)),
+        (&[&[Damage], &[Untested, Pass]], true, (Pass, 0), (Pass, 0)),
+        (&[&[Pass], &[Skipped]], false, (Pass, 0), (Pass, 0)),
+        (&[&[Pass], &[Skipped]], true, (Untested, 2), (Untested, 2)),
+        (&[&[Fail], &[Skipped]], true, (Fail, 1), (Fail, 1)),
+        (&[&[Skipped], &[Skipped]], true, (Incomplete, 3), (Incomplete, 3)),
+    ];
+    for (strategies, is_named, expected, if_strict) in cases {
+        assert_eq!(judge_strategies(strategies, is_named, false), expected, "{strategies:?}");
+        assert_eq!(judge_strategies(strategies, is_named, true), if_strict, "{strategies:?}");
+    }
+
+    let verdicts = [Skipped, Untested, Pass, Unknown, Damage, Fail];
+    for number in 0..6 * 6 * 6 * 4 {
+        let [a, b, c] = [1, 6, 36].map(|digit| [verdicts[number / digit % 6]]);
+        judge_strategies(&[&a, &b, &c], number / 216 % 2 == 0, number / 432 == 0);
+    }
+}
+
+#[test]
+fn a_lock_that_the_shop_replaced_is_skipped_but_a_violation_stands() {
+    let mut evidence = correct_round(Strategy::Raft);
+    evidence.race = Race::DuplicatePayment;
+    evidence.plan.charge_strategy = Some(ticketing_types::ChargeStrategy::Raft);
+    assert_eq!(side(vec![round(&evidence)]).verdict, Pass);
+
+    let with_lock = round(&evidence);
+    evidence.lock_use.without_lock.insert("billing");
+    let replaced = side(vec![with_lock, round(&evidence)]);
+    assert_eq!(replaced.verdict, Skipped);
+    assert!(replaced.reason.contains("did not use the charge strategy raft"), "{}", replaced.reason);
+
+    violate_invariant(&mut evidence, I4);
+    assert_eq!(side(vec![round(&evidence)]).verdict, Fail);
 }

@@ -2,10 +2,7 @@
 //! bought from.
 //!
 //! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from
-//! the audit, not from the script. `request_watcher` and `events` collect the evidence for the judge, and
-//! `explain::script` describes its verdicts in prose.
-//!
-//! In `script.json`, each run has its own `checks`, and a copy of the command's overall `result`.
+//! the audit, not from the script. `request_watcher` and `events` collect the evidence for the judge.
 
 mod events;
 mod request_watcher;
@@ -15,26 +12,30 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use anyhow::{bail, ensure};
-use buyers::judge::{self, Control, Kind, Side};
-use buyers::{Plan, RunId, Shop, Verdict};
+use buyers::judge::{self, Control, Part, Side, Threshold};
+use buyers::{AuditedEvent, Plan, RunId, Shop, Verdict};
 use clap::Parser as _;
 use goose_k6::{Exit, Outcome, RunArgs};
-use kit_output::{errln, out, outln};
+use kit_output::errln;
 use ticketing_types::{Strategy, plural};
 
 use self::request_watcher::RequestWatcher;
 use crate::cli::CompareArgs;
-use crate::commands::health_probe;
-use crate::explain::conclusion::Conclusion;
-use crate::explain::k6_outcome;
-use crate::explain::script::{self, Observed, ScriptRun};
-use crate::measurements::surroundings::Surroundings;
-use crate::report;
-use crate::report::reserved_files::{Format, ReportFile, ReservedFiles};
+use crate::commands::load_test::LoadTest;
+use crate::commands::results::{Figures, Results};
+use crate::measurements::script_run::ScriptRun;
+use crate::measurements::threshold;
+use crate::report::reserved_files::{Format, ReportFile};
+use crate::report::script::FILE_NAME;
 use crate::send::output_filter::OutputFilter;
-use crate::target::Target;
 
-const REPORT_NAME: &str = "script.json";
+/// What one run of the script left behind, besides its round.
+#[derive(Default)]
+struct Observed {
+    events: Vec<AuditedEvent>,
+    thresholds: Vec<Threshold>,
+    failure: Option<String>,
+}
 
 /// Returns the report's file, unless `script` is not a k6 script.
 pub(super) fn report_file(args: &CompareArgs, script: &Path) -> anyhow::Result<ReportFile> {
@@ -44,62 +45,45 @@ pub(super) fn report_file(args: &CompareArgs, script: &Path) -> anyhow::Result<R
         "a TOML script is for `loadtest sale --script`"
     );
 
-    Ok(ReportFile::new(args.out.join(REPORT_NAME), Format::Json))
+    Ok(ReportFile::new(args.out.join(FILE_NAME), Format::Json))
 }
 
-/// Runs all rounds, prints the summary, and writes the runs to the `reserved` file.
-pub(super) async fn compare(
-    args: &CompareArgs,
+/// Runs the script with each strategy, in each round.
+pub(super) async fn send<'a>(
+    test: &mut LoadTest,
+    args: &'a CompareArgs,
     script: &Path,
-    reserved: &mut ReservedFiles,
-) -> anyhow::Result<Conclusion> {
+) -> anyhow::Result<Results<'a>> {
     let mut runs = Vec::new();
-    let mut surroundings = Surroundings::default();
-    let mut strategies = args.strategies.clone();
-    for round in 1..=args.rounds {
-        let mut results = Vec::new();
-        for &strategy in &strategies {
-            errln!("round {round}/{} {strategy}", args.rounds);
-            let target = Target::open(&args.shop).await?;
-            let run = run_and_audit(args, &target.shop, script, strategy);
-            let (side, observed) = health_probe::watch(&target, &mut surroundings, run).await?;
-            target.close(side.rounds.first().map_or(Verdict::Skipped, |round| round.verdict)).await;
-            results.push((side, observed));
+    let conditions = test.send(async |venue| {
+        let mut strategies = args.strategies.clone();
+        for round in 1..=args.rounds {
+            let mut results = (Vec::new(), Vec::new());
+            for &strategy in &strategies {
+                errln!("round {round}/{} {strategy}", args.rounds);
+                let (side, observed) =
+                    run_and_audit(args, &venue.open(&args.shop).await?, script, strategy).await?;
+                venue.probe().await;
+                venue.close(side.rounds.first().map_or(Verdict::Skipped, |round| round.verdict)).await;
+                results.extend([(side, observed)]);
+            }
+            let (sides, observed) = results;
+            runs.extend(judge::sides(sides, Some(Control::ANY_DAMAGE)).into_iter().zip(observed));
+
+            // Each round starts with a different strategy.
+            strategies.rotate_left(1);
         }
-        let (sides, observed): (_, Vec<_>) = results.into_iter().unzip();
-        let sides = judge::sides(sides, Some(Control::ANY_DAMAGE)).into_iter();
-        runs.extend(sides.zip(observed).map(|(side, observed)| ScriptRun::new(side, observed)));
+        Ok(())
+    });
+    let conditions = conditions.await?;
 
-        // Each round starts with a different strategy.
-        strategies.rotate_left(1);
-    }
-    runs.sort_by_key(|run| args.strategies.iter().position(|&strategy| strategy == run.strategy));
-
-    let charge_note = match args.charge_strategy {
-        Some(strategy) => format!("All runs have the charge strategy {strategy}."),
-        None => {
-            "Each strategy also brings its own charge strategy, unless the script names one. To change only \
-                 inventory's lock, add --charge-strategy unique."
-                .to_owned()
-        }
-    };
-    let parts = runs.iter().map(ScriptRun::part).collect();
-    let verdict = judge::run(judge::Run { parts, shares_thresholds: true, ..judge::Run::default() });
-    let caveats = script::caveats(&runs, surroundings);
-    let explanation = script::explanation(&runs, &caveats, args.command_line().with_reports_in(&args.out));
-    let conclusion = Conclusion::explained(verdict, explanation, &caveats);
-
-    // Each run's checks end with its audit.
-    let checks_by_run = conclusion.checks.split_inclusive(|check| check.kind == Kind::Audit);
-    for (run, checks) in runs.iter_mut().zip(checks_by_run) {
-        run.checks = checks.to_vec();
-        run.result = Some(Conclusion { checks: Vec::new(), ..conclusion.clone() });
-    }
-    out!("\n{}\n{}{}", conclusion.explanation_text(), table(&runs), report::wrap(&charge_note, 0));
-    reserved.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
-    outln!("The audits are in {}.", report::host_path(&args.out.join(REPORT_NAME)).display());
-    out!("\n{}", conclusion.text());
-    Ok(conclusion)
+    runs.sort_by_key(|(side, _)| args.strategies.iter().position(|&strategy| strategy == side.name));
+    let runs = runs.into_iter().map(|(side, Observed { events, thresholds, failure })| {
+        let part = Part::of_strategy(side.clone(), thresholds, args.given.named_strategies);
+        (part, ScriptRun { side, events, failure })
+    });
+    let (parts, runs) = runs.unzip();
+    Ok(Results { parts, conditions, figures: Figures::Script { args, runs } })
 }
 
 /// Runs the script once with `strategy`, audits its events, and has the judge assess that round.
@@ -117,9 +101,7 @@ async fn run_and_audit(
         ..Plan::new(RunId::fresh(), strategy)
     };
     if let Err(error) = shop.probe(&plan).await {
-        let unavailable = Some(error.into_skip_reason()?);
-        let side = Side { setting: strategy.name(), strategy, rounds: Vec::new(), unavailable };
-        return Ok((side, Observed::default()));
+        return Ok((Side::new(strategy, Some(error.into_skip_reason()?)), Observed::default()));
     }
 
     let counters_before = shop.lock_counters().await;
@@ -131,7 +113,7 @@ async fn run_and_audit(
     }
 
     let side = Side::of_round(judge::round(&evidence));
-    let thresholds = k6_outcome::thresholds(&outcome);
+    let thresholds = threshold::compare::of_script(&outcome);
     let failure = outcome.failure.map(|failure| failure.message);
     Ok((side, Observed { events: evidence.events.unwrap_or_default(), thresholds, failure }))
 }
@@ -181,39 +163,4 @@ async fn run_script(
         bail!("the script sends {header}: leave this header out");
     }
     Ok((outcome, watcher))
-}
-
-/// Formats one row per run, followed by the findings of their audits and their other notes.
-fn table(runs: &[ScriptRun]) -> String {
-    let headers = ["verdict", "strategy", "seats", "sold", "oversold", "extra charges", "thresholds"];
-    let text_columns = 2;
-    let mut table = service_kit::table_of_numbers(headers, text_columns);
-    let mut notes = String::new();
-    for run in runs {
-        let mut row = vec![run.verdict.name().to_owned(), run.strategy.to_string()];
-        if run.verdict != Verdict::Skipped {
-            let seats = run.audits.iter().map(|audit| audit.capacity).sum();
-            match run.added {
-                Some(added) => {
-                    let counts = [seats, added.sold, added.oversold, added.double_charged];
-                    row.extend(counts.map(|count| count.to_string()));
-                }
-                None => row.extend(["?"; 4].map(str::to_owned)),
-            }
-            let verdicts = run.checks.iter().filter(|it| it.kind == Kind::Threshold).map(|it| it.verdict);
-            let thresholds = match verdicts.max_by_key(|&verdict| (verdict != Verdict::Pass, verdict)) {
-                None => "none",
-                Some(Verdict::Pass) => "met",
-                Some(Verdict::Untested) => "untested",
-                Some(_) => "missed",
-            };
-            row.push(thresholds.to_owned());
-        }
-        table.add_row(row);
-
-        for note in &run.notes {
-            notes += &report::wrap(&format!("{}: {note}", run.strategy), 2);
-        }
-    }
-    format!("{}\n\n{notes}", table.trim_fmt())
 }

@@ -9,7 +9,6 @@ mod text;
 use ticketing_types::{ChargeStrategy, Strategy};
 
 pub(super) use self::text::colored_summary;
-pub(crate) use self::text::summary;
 use super::cells::NOT_RUN;
 use crate::measurements::cell::Cell;
 use crate::measurements::experiment_report::{ExperimentReport, side_name};

@@ -25,6 +25,10 @@ use crate::report::colors::Colors;
 
 mod protections;
 
+fn summary(experiments: &[ExperimentReport]) -> String {
+    colored_summary(experiments, Colors::Off)
+}
+
 const CASES: u64 = 300;
 
 /// The outcome to generate for a side's rounds.

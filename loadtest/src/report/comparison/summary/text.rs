@@ -23,10 +23,6 @@ const UNSERVED_LABEL: &str = "    (buyers not served)";
 type TextRow = (String, Vec<String>);
 
 /// Formats the `traffic` table, the main table and the other sides' lines for an 80-column terminal.
-pub(crate) fn summary(experiments: &[ExperimentReport]) -> String {
-    colored_summary(experiments, Colors::Off)
-}
-
 pub(in crate::report::comparison) fn colored_summary(
     experiments: &[ExperimentReport],
     colors: Colors,

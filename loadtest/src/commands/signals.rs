@@ -1,8 +1,8 @@
-//! Handles Ctrl-C and SIGTERM for `loadtest sale`.
+//! Handles Ctrl-C and SIGTERM for `loadtest compare` and `loadtest sale`.
 //!
-//! We replace goose's handler, which loses a Ctrl-C that arrives during its startup. Once a buyer has
-//! started, the first Ctrl-C only stops the load, and the audit still runs. An earlier or a second Ctrl-C
-//! ends the program, as does SIGTERM.
+//! We replace goose's handler, which loses a Ctrl-C that arrives during its startup. Once a sale's round has
+//! a buyer, the first Ctrl-C only stops the load, and the audit still runs. Any other signal abandons the
+//! current round.
 
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -25,8 +25,8 @@ impl Signals {
         Ok(Self { ctrl_c, terminate })
     }
 
-    /// Resolves when the program must exit without an audit.
-    pub(super) async fn interruption(mut self, buyers_started: &AtomicU32) {
+    /// Resolves when the current round must end without an audit.
+    pub(super) async fn interruption(&mut self, buyers_started: &AtomicU32) {
         let last_ctrl_c = async {
             self.ctrl_c.recv().await;
             if buyers_started.load(Ordering::Relaxed) > 0 {

@@ -1,56 +1,13 @@
-//! Reads a k6 script's outcome: its thresholds, which `goose-k6` has evaluated, and how it ended.
-//!
-//! `compare --script` hands the thresholds to the judge. `loadtest run` audits nothing and keeps k6's exit
-//! statuses, so [`conclude`] only describes its result.
+//! Describes the result of `loadtest run`. That command audits nothing, and keeps k6's exit statuses.
 
 use buyers::Verdict;
-use buyers::judge::{Check, Kind, Metric, Reading, Run, Threshold};
+use buyers::judge::{Check, Kind, Run};
 use goose_k6::{Exit, Outcome};
 use kit_output::errln;
 use ticketing_types::plural;
 
-use super::conclusion::Conclusion;
-
-/// k6's metrics that time a request or an iteration.
-const LATENCIES: [&str; 3] = ["http_req_duration", "http_req_waiting", "iteration_duration"];
-
-/// Returns the thresholds, followed by any failure of a finished script that they do not explain.
-pub(crate) fn thresholds(outcome: &Outcome) -> Vec<Threshold> {
-    let threshold = |rule: &str, metric, reading, observed: &str, value| Threshold {
-        rule: rule.to_owned(),
-        metric,
-        reading,
-        observed: observed.to_owned(),
-        value,
-        is_final: true,
-    };
-    let mut thresholds = Vec::new();
-    for result in &outcome.thresholds {
-        let reading = match (result.is_met, result.value) {
-            (false, _) => Reading::Missed,
-            // k6 passes a threshold without a measured value, but that proves nothing.
-            (true, None) => Reading::NoSamples,
-            (true, Some(_)) => Reading::Met,
-        };
-        let name = result.rule.split([':', '{']).next().unwrap_or_default();
-        let metric = if LATENCIES.contains(&name) { Metric::Other } else { Metric::Script };
-        thresholds.push(threshold(&result.rule, metric, reading, &result.observed, result.value));
-    }
-
-    let is_explained = outcome.thresholds.iter().any(|result| !result.is_met);
-    if let Some(failure) = &outcome.failure
-        && (failure.exit == Exit::MarkedFailed || (failure.exit == Exit::Thresholds && !is_explained))
-    {
-        thresholds.push(threshold(
-            "end of the run",
-            Metric::ScriptEnd,
-            Reading::Missed,
-            &failure.message,
-            None,
-        ));
-    }
-    thresholds
-}
+use crate::explain::conclusion::Conclusion;
+use crate::measurements::threshold::compare::of_script;
 
 /// Concludes `loadtest run`, and prints any problems that k6's summary has no place for.
 ///
@@ -59,7 +16,7 @@ pub(crate) fn thresholds(outcome: &Outcome) -> Vec<Threshold> {
 pub(crate) fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     let mut checks = unfinished_parts(outcome);
     let problems: String = checks.iter().map(|problem| format!("{}. ", problem.observed)).collect();
-    checks.extend(thresholds(outcome).into_iter().map(|threshold| threshold.judge(None, &Run::default())));
+    checks.extend(of_script(outcome).iter().map(|threshold| threshold.judge(None, &Run::default())));
     if let Some(failure) = &outcome.failure
         && !matches!(failure.exit, Exit::Thresholds | Exit::MarkedFailed)
     {
