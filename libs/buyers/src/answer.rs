@@ -123,7 +123,7 @@ impl PurchaseResponse {
     }
 
     /// Returns the error of a response that was longer than [`Self::LEN_MAX`].
-    pub(crate) fn too_large(&self) -> Option<TooLarge> {
+    pub fn too_large(&self) -> Option<TooLarge> {
         (self.slug.as_deref() == Some(Self::TOO_LARGE)).then_some(TooLarge(Self::LEN_MAX))
     }
 

@@ -9,7 +9,7 @@ use crate::args::RunArgs;
 use crate::condition::{self, Operator};
 use crate::failure::Failure;
 use crate::field::Field;
-use crate::metrics::{Id, Kind, Metrics, Stat};
+use crate::metrics::{BUILT_IN, Id, Kind, Metrics, Stat};
 use crate::output::DEFAULT_TAGS;
 
 /// The HTTP client does not report these times. They are always 0, so a threshold would be meaningless.
@@ -40,6 +40,8 @@ pub(crate) struct Verdict<'a> {
     pub(crate) series: String,
     pub(crate) value: f64,
     pub(crate) has_samples: bool,
+    /// Whether `value` was measured. The runner's own counters are, even if they never counted anything.
+    pub(crate) is_measured: bool,
     pub(crate) is_met: bool,
 }
 
@@ -159,8 +161,17 @@ impl Threshold {
         let has_samples = series.samples > 0;
         // 0 of 0 is not a rate, so k6 lets it pass. Other empty metrics count as 0.
         let is_met = self.operator.holds(value, self.limit) || (metric.kind == Kind::Rate && !has_samples);
+        let is_measured = has_samples || (metric.kind == Kind::Counter && self.metric < BUILT_IN.len());
         let series = series.name.clone();
-        Verdict { threshold: self, metric: metric.series[0].name.clone(), series, value, has_samples, is_met }
+        Verdict {
+            threshold: self,
+            metric: metric.series[0].name.clone(),
+            series,
+            value,
+            has_samples,
+            is_measured,
+            is_met,
+        }
     }
 }
 

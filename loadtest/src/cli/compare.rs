@@ -147,7 +147,7 @@ pub struct CompareArgs {
         long,
         env = "LOADTEST_EVENTS",
         default_value_t = 1,
-        value_parser = clap::value_parser!(u32).range(1..=1000),
+        value_parser = parse::whole(1..=1000),
         value_name = "N"
     )]
     pub events: u32,
@@ -158,7 +158,7 @@ pub struct CompareArgs {
         long,
         env = "LOADTEST_CAPACITY",
         default_value_t = 100,
-        value_parser = clap::value_parser!(u32).range(1..=1_000_000),
+        value_parser = parse::whole(1..=1_000_000),
         value_name = "N",
         visible_alias = "seats"
     )]
@@ -170,7 +170,7 @@ pub struct CompareArgs {
         long,
         env = "LOADTEST_BUYERS",
         default_value_t = 1000,
-        value_parser = clap::value_parser!(u32).range(1..=5000),
+        value_parser = parse::whole(1..=5000),
         value_name = "N"
     )]
     pub buyers: u32,
@@ -183,7 +183,7 @@ pub struct CompareArgs {
         default_value_t = 5,
         default_value_if("script", ArgPredicate::IsPresent, "1"),
         default_value_if("quick", "true", "1"),
-        value_parser = clap::value_parser!(u32).range(1..=100),
+        value_parser = parse::whole(1..=100),
         value_name = "N"
     )]
     pub rounds: u32,

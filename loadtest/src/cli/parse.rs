@@ -1,6 +1,7 @@
 //! Lenient parsers for values in flags and scripts. Errors name the accepted forms or limits.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -62,12 +63,25 @@ pub(crate) fn experiments(text: &str) -> Result<Vec<Experiment>, String> {
 
 /// Parses comma-separated arrival rates in buyers per second, then sorts and deduplicates them.
 pub(crate) fn rates(text: &str) -> Result<Vec<u32>, String> {
-    let parse_rate = |text: &str| text.trim().parse().ok().filter(|rate| (1..=RATE_MAX).contains(rate));
+    let parse_rate = |text: &str| rate(text).ok().filter(|&rate| rate <= RATE_MAX);
     let rates: Option<BTreeSet<u32>> = text.split(',').map(parse_rate).collect();
     match rates {
         Some(rates) if rates.len() <= RATE_COUNT_MAX => Ok(rates.into_iter().collect()),
         _ => Err("expected up to 10 whole numbers from 1 to 1000, such as 1,10,1000".to_owned()),
     }
+}
+
+/// Returns a parser for a whole number in this range.
+pub(super) fn whole(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> + Clone {
+    move |text| {
+        let number = text.trim().parse().ok().filter(|number| range.contains(number));
+        number.ok_or_else(|| format!("expected a whole number from {} to {}", range.start(), range.end()))
+    }
+}
+
+/// Parses a sale's buyers per second, such as `40` or `40/s`.
+pub(super) fn rate(text: &str) -> Result<u32, String> {
+    whole(1..=10_000)(text.trim().trim_end_matches("/s")).map_err(|why| why + " (buyers per second)")
 }
 
 /// Parses a whole percentage, with or without `%`.

@@ -60,12 +60,12 @@ pub struct RaceArgs {
 
     /// Exact number of seats that are currently free (max 5000)
     #[arg(long, env = "LOADTEST_RACE_SEATS", required_unless_present = "init")]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=5_000))]
+    #[arg(value_parser = super::parse::whole(1..=5_000))]
     pub seats: Option<u32>,
 
     /// Concurrent buyers, split over two bursts: the first buys all seats but one, and the second competes
     /// for the last (max 10000) [default: seats + 20]
-    #[arg(long, env = "LOADTEST_RACE_BUYERS", value_parser = clap::value_parser!(u32).range(2..=10_000))]
+    #[arg(long, env = "LOADTEST_RACE_BUYERS", value_parser = super::parse::whole(2..=10_000))]
     pub buyers: Option<u32>,
 
     /// Buyers who send their purchase twice, to test idempotency; 0 skips this test [default: up to half the
@@ -178,13 +178,13 @@ pub struct RaceArgs {
     /// How long a count must be stable to be final; 5 times as long while tickets are missing or the charges
     /// are off (max 20) [default: 2]
     #[arg(long, env = "LOADTEST_RACE_COUNT_WAIT", value_name = "SECONDS")]
-    #[arg(value_parser = clap::value_parser!(u32).range(0..=20))]
+    #[arg(value_parser = super::parse::whole(0..=20))]
     pub count_wait: Option<u32>,
 
     /// Number of rounds (max 1000); stops at the first that does not pass. Requires --reset, --reset-command
     /// or reset() in a script
     #[arg(long, env = "LOADTEST_RACE_ROUNDS", default_value_t = 1)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    #[arg(value_parser = super::parse::whole(1..=1_000))]
     pub rounds: u32,
 
     /// POST to this URL before each round, without your headers or cookies. It must delete all tickets and

@@ -73,13 +73,13 @@ pub struct SaleArgs {
 
     /// Rounds for each of --strategies (1 to 100) [default: 3]
     #[arg(long, env = "LOADTEST_SALE_ROUNDS", value_name = "N")]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(value_parser = parse::whole(1..=100))]
     pub rounds: Option<u32>,
 
     /// Buyers per second, who arrive at random however slow the shop is (1 to 10000). Without --run-time, the
     /// sale ends a second after they want more seats than there are
     #[arg(long, env = "LOADTEST_SALE_RATE", value_name = "N")]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(value_parser = parse::rate)]
     pub rate: Option<u32>,
 
     /// Seats per purchase: a number, or a range such as 1-4 [default: 1]
@@ -100,7 +100,7 @@ pub struct SaleArgs {
         long,
         env = "LOADTEST_EVENTS",
         default_value_t = 20,
-        value_parser = clap::value_parser!(u32).range(1..=1000),
+        value_parser = parse::whole(1..=1000),
         value_name = "N"
     )]
     pub events: u32,
@@ -110,7 +110,7 @@ pub struct SaleArgs {
         long,
         env = "LOADTEST_CAPACITY",
         default_value_t = 40,
-        value_parser = clap::value_parser!(u32).range(1..=1_000_000),
+        value_parser = parse::whole(1..=1_000_000),
         value_name = "N",
         visible_alias = "seats"
     )]

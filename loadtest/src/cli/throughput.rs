@@ -65,7 +65,7 @@ pub struct ThroughputArgs {
         long,
         env = "LOADTEST_THROUGHPUT_EVENTS",
         default_value_t = 1,
-        value_parser = clap::value_parser!(u32).range(1..=1000),
+        value_parser = parse::whole(1..=1000),
         value_name = "N"
     )]
     pub events: u32,
@@ -75,7 +75,7 @@ pub struct ThroughputArgs {
         long,
         env = "LOADTEST_ROUNDS",
         default_value_t = 5,
-        value_parser = clap::value_parser!(u32).range(1..=100),
+        value_parser = parse::whole(1..=100),
         value_name = "N"
     )]
     pub rounds: u32,
@@ -94,7 +94,7 @@ pub struct ThroughputArgs {
         long,
         env = "LOADTEST_CLIENTS",
         default_value_t = 32,
-        value_parser = clap::value_parser!(u32).range(1..=1000),
+        value_parser = parse::whole(1..=1000),
         value_name = "N"
     )]
     pub clients: u32,

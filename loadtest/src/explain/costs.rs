@@ -75,6 +75,14 @@ impl Costs {
                 ));
             }
         }
+        let mut rounds = sides.iter().flat_map(|side| &side.rounds).peekable();
+        if !was_stopped
+            && rounds.peek().is_some()
+            && rounds.all(|round| !round.protections.has_raced && round.unserved == 0)
+        {
+            let load = if load.rate.is_some() { "--rate" } else { "--users" };
+            why.push(format!("To test the last seat, raise {load} or --run-time, or lower --capacity."));
+        }
         Explanation::new(caption, caveats, why, None)
     }
 

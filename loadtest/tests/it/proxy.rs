@@ -37,3 +37,31 @@ async fn a_proxy_prefix_may_have_the_name_of_a_page() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn throughput_names_the_limit_that_a_response_exceeds() {
+    for_each_concurrent(["sales", "burst"], async |measurement| {
+        let toy = ToyShop::start(None).await;
+        let (client, toy_url) = (testkit::http_client(), toy.base());
+        let sales = std::sync::Arc::new(std::sync::atomic::AtomicU32::new(0));
+        let proxy = spawn_server(Router::new().fallback(async move |request: Request| {
+            // The first purchase is the probe.
+            let is_purchase = request.uri().path() == "/v1/purchases";
+            if is_purchase && sales.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 1 {
+                return " ".repeat(buyers::PurchaseResponse::LEN_MAX + 1).into_response();
+            }
+            forward(client, toy_url, request).await
+        }))
+        .await;
+
+        let dir = tempfile::tempdir().unwrap();
+        let args = format!(
+            "throughput --strategies raft --rounds 1 --seconds 0.5 --measure {measurement} --target {proxy}"
+        );
+        let (status, output) = loadtest(&args, dir.path()).await;
+        assert_ne!(status, Some(exit::OK));
+        let limit = service_kit::response_body::TooLarge(buyers::PurchaseResponse::LEN_MAX);
+        assert!(crate::has_phrase(&output, &limit.to_string()) && !output.contains("no response"));
+    })
+    .await;
+}

@@ -30,7 +30,7 @@ pub struct ThresholdResult {
     pub rule: String,
     /// The measured value with its unit, or `no samples`.
     pub observed: String,
-    /// The measured value. `None` if the metric has no samples.
+    /// The measured value. `None` if the metric has no samples, unless it is one of the runner's counters.
     pub value: Option<f64>,
     /// Whether the threshold passed by k6's rules, which also cover a metric without samples.
     pub is_met: bool,
@@ -39,7 +39,7 @@ pub struct ThresholdResult {
 impl ThresholdResult {
     pub(crate) fn new(data: &Value, verdict: &Verdict) -> Self {
         let metric = &data["metrics"][&verdict.series];
-        let value = verdict.has_samples.then_some(verdict.value);
+        let value = verdict.is_measured.then_some(verdict.value);
         Self {
             metric: verdict.metric.clone(),
             rule: format!("{}: {}", verdict.series, verdict.threshold.source),

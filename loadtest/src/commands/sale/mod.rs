@@ -154,6 +154,9 @@ async fn sell(
         metrics = live.show_during(run_goose(config.clone(), &sale)).await?;
         stats = RunStats { series: sale.series(), ..RunStats::from_goose(&metrics, sale.seconds()) };
         let burst = sale.purchases.finish();
+        let has_buyers = buyers_started.load(Ordering::Relaxed) > 0;
+        let flags = if load.rate.is_some() { "--run-time or --rate" } else { "--run-time or --users" };
+        ensure!(has_buyers, "the sale ended before its first buyer arrived: raise {flags}");
         ensure!(burst.requests().next().is_some(), "no buyer received a response");
         Ok(burst)
     };

@@ -11,6 +11,7 @@ use anyhow::ensure;
 use buyers::stats::median;
 use buyers::{Plan, Progress, PurchaseResponse, RunId, Shop};
 use futures::future::join_all;
+use service_kit::response_body::TooLarge;
 use ticketing_types::Strategy;
 
 use crate::cli::{Measurement, ThroughputArgs};
@@ -39,6 +40,8 @@ pub(super) enum Metric {
     Unexpected,
     /// The number of requests without a response.
     Unanswered,
+    /// The number of responses that were too large to read.
+    TooLarge,
 }
 
 impl Metric {
@@ -52,11 +55,16 @@ impl Metric {
             Self::Unavailable => "not counted: 503".into(),
             Self::Unexpected => "not counted: other responses".into(),
             Self::Unanswered => "not counted: no response".into(),
+            Self::TooLarge => format!("not counted: {}", TooLarge(PurchaseResponse::LEN_MAX)),
         }
     }
 
     pub(super) fn is_error(self) -> bool {
-        matches!(self, Self::Unavailable | Self::Unexpected | Self::Unanswered)
+        matches!(self, Self::Unavailable | Self::Unexpected) || self.has_unknown_outcome()
+    }
+
+    pub(super) fn has_unknown_outcome(self) -> bool {
+        matches!(self, Self::Unanswered | Self::TooLarge)
     }
 
     pub(super) fn decimals(self) -> usize {
@@ -153,9 +161,10 @@ impl Benchmark<'_> {
         let tally = Tally { elapsed: started_at.elapsed(), ..tally.into_inner() };
         ensure!(
             !tally.latencies_ms.is_empty(),
-            "{}: none of {} buyers was served",
+            "{}: none of {} buyers was served{}",
             self.strategy,
-            next_buyer.get()
+            next_buyer.get(),
+            tally.describe_errors()
         );
         Ok(tally)
     }
@@ -164,13 +173,14 @@ impl Benchmark<'_> {
     async fn burst(&self) -> anyhow::Result<Vec<(Metric, f64)>> {
         let plan = Plan { buyers: BURST_BUYERS, ..self.prepare(1, BURST_SEATS).await? };
         let burst = send_buyers::burst(self.shop, &plan, REQUEST_TIMEOUT, &Progress::default()).await?.burst;
-        let unserved = burst.served_after_ms().values().filter(|ms| ms.is_none()).count();
-        ensure!(unserved == 0, "{}: {unserved} buyers of the burst were not served", self.strategy);
-
         let mut tally = Tally::default();
         for record in burst.records.iter().filter(|record| !record.answer.is_final()) {
             tally.add_error(&record.answer);
         }
+
+        let unserved = burst.served_after_ms().values().filter(|ms| ms.is_none()).count();
+        let errors = tally.describe_errors();
+        ensure!(unserved == 0, "{}: {unserved} buyers of the burst were not served{errors}", self.strategy);
         Ok(tally.metrics(Metric::BurstMs, burst.wall.as_secs_f64() * 1000.0))
     }
 }
@@ -189,9 +199,15 @@ impl Tally {
         let metric = match answer.status {
             Some(503) => Metric::Unavailable,
             Some(_) => Metric::Unexpected,
+            None if answer.too_large().is_some() => Metric::TooLarge,
             None => Metric::Unanswered,
         };
         *self.errors.entry(metric).or_default() += 1.0;
+    }
+
+    /// Returns one line for each kind of error, to append to a message.
+    fn describe_errors(&self) -> String {
+        self.errors.iter().map(|(metric, count)| format!("\n  {count} {}", metric.name())).collect()
     }
 
     fn per_s(&self) -> f64 {

@@ -22,7 +22,7 @@ use crate::cli::ThroughputArgs;
 use crate::report;
 use crate::target::Target;
 
-/// The exit status if any request got no response.
+/// The exit status if any request got no response that could be read.
 const EXIT_UNKNOWN: u8 = 2;
 
 /// A binary under test, and its results so far.
@@ -70,7 +70,7 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
     outln!("{}", describe_profiles(&contenders));
 
     let mut metrics = contenders.iter().flat_map(|contender| contender.metrics.keys());
-    let has_unanswered = metrics.any(|(_, metric)| *metric == Metric::Unanswered);
+    let has_unanswered = metrics.any(|(_, metric)| metric.has_unknown_outcome());
     for contender in contenders {
         contender.target.close(if has_unanswered { Verdict::Unknown } else { Verdict::Pass }).await;
     }

@@ -91,8 +91,13 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         let plan = &Plan { charge_strategy, ..Plan::new(RunId::named("a"), strategy) };
         let (report, tickets) = &random_sale(rng, strategy);
         let report = &RoundReport { charge_strategy: plan.charge_strategy(), ..report.clone() };
-        let load =
-            Load { users_max: 50, double_clicks: 0, is_throttled: false, carts: crate::cli::Carts::ONE_SEAT };
+        let load = Load {
+            users_max: 50,
+            rate: None,
+            double_clicks: 0,
+            is_throttled: false,
+            carts: crate::cli::Carts::ONE_SEAT,
+        };
 
         let audited = AuditedSale { plan, load, thresholds, report, tickets };
         let (surroundings, profiles) = (test_support::surroundings(rng), Profiles::with_shop("debug".into()));

@@ -18,6 +18,8 @@ const CAPACITY_MAX: u64 = 1_000_000;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) users_max: u64,
+    /// Buyers per second, in an open-loop sale.
+    pub(crate) rate: Option<u32>,
     /// Percentage of buyers who send their purchase twice.
     pub(crate) double_clicks: u32,
     /// Whether `--throttle-requests` limits the request rate.
@@ -75,7 +77,7 @@ impl Advice {
 
     /// Suggests many small events, with enough buyers to compete for each last seat.
     pub(crate) fn more_rivals(load: Load) -> Self {
-        Self::with_users(SUGGESTED_USERS, "5s", load)
+        Self::with_users(load.rate.map_or(0, u64::from).max(SUGGESTED_USERS), "5s", load)
     }
 
     /// Suggests a load of about half the measured ticket rate, or `None` if that would not mean fewer users.
@@ -83,20 +85,19 @@ impl Advice {
         // Each user buys about once a second.
         let tickets_per_s = report.account.with_ticket as f64 / (report.wall_ms / 1000.0);
         let users = ((tickets_per_s / 2.0) as u64).clamp(2, SUGGESTED_USERS);
-        (users < load.users_max).then(|| Self::with_users(users, "10s", load))
+        (users < load.rate.map_or(load.users_max, u64::from)).then(|| Self::with_users(users, "10s", load))
     }
 
-    /// Suggests replacing `load` with `users` users, and as many events of two seats each.
+    /// Suggests replacing `load` with this many users, or buyers per second. Each event has room for two.
     fn with_users(users: u64, run_time: &str, load: Load) -> Self {
         let reason = "no two of the served buyers wanted a last seat at the same moment".to_owned();
-        let users = users.to_string();
-        let flags =
-            [("users", users.as_str()), ("run-time", run_time), ("events", &users), ("capacity", "2")];
-        Self {
-            reason,
-            flags: flags.map(|(flag, value)| (flag, value.to_owned())).into(),
-            replaced_load: Some(load),
-        }
+        let flags = [
+            (if load.rate.is_some() { "rate" } else { "users" }, users.to_string()),
+            ("run-time", run_time.to_owned()),
+            ("events", users.min(SUGGESTED_USERS).to_string()),
+            ("capacity", (2 * load.carts.min).to_string()),
+        ];
+        Self { reason, flags: flags.into(), replaced_load: Some(load) }
     }
 
     /// Applies the advice to `line`, the command line that produced `plan`.
@@ -107,6 +108,9 @@ impl Advice {
             line = line.with("strategy", plan.strategy);
             if let Some(strategy) = plan.charge_strategy {
                 line = line.with("charge-strategy", strategy);
+            }
+            if load.carts != Carts::ONE_SEAT {
+                line = line.with("quantity", format!("{}-{}", load.carts.min, load.carts.max));
             }
             if load.double_clicks > 0 {
                 line = line.with("double-clicks", load.double_clicks);

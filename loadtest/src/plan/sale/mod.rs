@@ -92,6 +92,7 @@ pub(crate) fn merge_settings(args: &SaleArgs, script: Option<Script>) -> anyhow:
     );
     let load = Load {
         users_max: schedule.users_max,
+        rate,
         double_clicks: double_clicks.unwrap_or(defaults.double_clicks),
         is_throttled: schedule.throttle_per_s.is_some(),
         carts,

@@ -164,6 +164,23 @@ async fn a_clean_audit_is_no_pass_without_overlap_safe_keys_and_all_purchases() 
 }
 
 #[tokio::test]
+async fn a_counter_of_the_runner_is_evidence_at_0_but_one_of_the_script_is_not() {
+    let cases = [("dropped_iterations", "met", exit::OK), ("unused", "untested", exit::UNKNOWN)];
+    for_each_concurrent(cases, async |(metric, cell, expected_status)| {
+        let toy = ToyShop::start(None).await;
+        let body = format!(
+            "import {{ Counter as Own }} from 'k6/metrics'; new Own('unused');
+            options.thresholds = {{ {metric}: ['count==0'] }};
+            export const setup = () => {{ create('round', 5); }}; export default () => buy(['round']);"
+        );
+        let (status, output) = compare(&toy.base(), "raft", &body).await;
+        assert_eq!(status, Some(expected_status));
+        assert!(has_row(&output, &format!("pass raft 5 5 0 0 {cell}")));
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
     let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
     // The mock is busy only for events whose id begins with `round`. In the first case, only one buyer

@@ -106,11 +106,31 @@ async fn a_strategy_that_breaks_its_guarantee_fails_the_table() {
 }
 
 #[tokio::test]
+async fn a_sale_with_too_few_arrivals_names_the_flags_to_raise() {
+    let cases = [
+        ("--run-time 1ms", "before its first buyer arrived: raise --run-time or --rate"),
+        ("--run-time 1s", "use this load instead: --rate 20 --run-time 5s"),
+        ("--run-time 3s --strategies raft --rounds 1", "raise --rate or --run-time, or lower --capacity"),
+    ];
+    for_each_concurrent(cases, async |(flags, advice)| {
+        let toy = ToyShop::start(None).await;
+        let dir = tempfile::tempdir().unwrap();
+        let (_, output) =
+            loadtest(&format!("sale --rate 3 {flags} --target {}", toy.base()), dir.path()).await;
+        assert!(has_phrase(&output, advice) && !output.contains("--users"));
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn flags_that_contradict_each_other_are_rejected() {
     let cases = [
         ("--rate 5 --users 3", "--users does not apply"),
         ("--rate 5 --script steady.toml", "stages"),
         ("--rounds 2", "--rounds needs --strategies"),
+        ("--rate 0.5", "expected a whole number from 1 to 10000 (buyers per second)"),
+        ("--rate 40/s --users 3", "--users does not apply"),
+        ("--seats 1k", "expected a whole number from 1 to 1000000"),
         ("--quantity 4-1", "--quantity"),
         ("--strategies raft,atomic --strategy none", "--strategy"),
     ];
