@@ -96,6 +96,18 @@ impl Drop for Databases {
     }
 }
 
+impl Databases {
+    /// Drops each database that exists, and names those that may remain.
+    async fn drop_all(mut self) {
+        while let Some(url) = self.urls.last() {
+            if let Err(error) = service_db::drop_postgres_database(url).await {
+                errln!("cannot drop the database {}: {error:#}", without_password(url));
+            }
+            self.urls.pop();
+        }
+    }
+}
+
 impl Target {
     /// Connects to `--target`, or else starts the `last-ticket` binary next to this program.
     #[expect(clippy::disallowed_methods, reason = "not a test")]
@@ -145,10 +157,10 @@ impl Target {
 
         let servers = server_variables(args)?;
         announce_inherited_servers(&servers);
-        let advice = advice_on_flags(&servers);
         let database_url = servers.iter().filter(|(name, _)| *name == "DATABASE_URL");
-        let urls =
+        let urls: Vec<_> =
             database_url.flat_map(|(_, url)| SERVICES.map(|service| per_service_url(url, service))).collect();
+        let name = describe_temporary_shop(args, urls.first()).await?;
         // Tell the shop which variables stand for our flags, so that its errors do not blame the environment.
         let variables_from_flags: Vec<_> =
             servers.iter().map(|(name, _)| *name).chain(["LOCK_PASS_ON_MS"]).collect();
@@ -161,15 +173,15 @@ impl Target {
             tether.spawn(&mut command).with_context(|| format!("cannot start {}", program.display()))?;
 
         // After Ctrl-C, this names the databases that the shop may have created by then.
-        let mut databases = Databases { urls };
+        let databases = Databases { urls };
         // The shop prints `ready URL` once it can serve purchases.
         let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
         let url = loop {
             let line = lines.next_line().await?;
             let Some(line) = line else {
-                // Usually, it could not connect to the server.
-                databases.urls.clear();
-                anyhow::bail!("{} ended before it was ready{advice}", program.display());
+                // The shop has printed its own error.
+                databases.drop_all().await;
+                anyhow::bail!("{} ended before it was ready", program.display());
             };
             if let Some(url) = line.strip_prefix("ready ") {
                 break url.to_owned();
@@ -177,21 +189,16 @@ impl Target {
         };
 
         let temporary = TemporaryShop { process, _tether: tether, _data_dir: data_dir, databases };
-        Self::connect(args, &url, describe_temporary_shop(args), Some(temporary))
+        Self::connect(args, &url, name, Some(temporary))
     }
 
     /// Stops a temporary shop, and drops its databases unless the run has failed.
     pub(crate) async fn close(self, verdict: Verdict) {
-        let Some(TemporaryShop { mut process, mut databases, .. }) = self.temporary else { return };
+        let Some(TemporaryShop { mut process, databases, .. }) = self.temporary else { return };
         // A shop that still runs would log the loss of its databases.
         let _ = process.kill().await;
-        while !verdict.is_problem()
-            && let Some(url) = databases.urls.last()
-        {
-            if let Err(error) = service_db::drop_postgres_database(url).await {
-                return errln!("cannot drop a database: {error:#}");
-            }
-            databases.urls.pop();
+        if !verdict.is_problem() {
+            databases.drop_all().await;
         }
     }
 
@@ -247,15 +254,30 @@ fn assign_free_ports(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns a temporary shop's [`Target::short_name`].
-fn describe_temporary_shop(args: &ShopArgs) -> String {
-    let database = if non_blank(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
+/// Returns a temporary shop's [`Target::short_name`]. Fails if its PostgreSQL server cannot be reached.
+async fn describe_temporary_shop(args: &ShopArgs, database_url: Option<&String>) -> anyhow::Result<String> {
+    let database = match database_url {
+        None => "SQLite",
+        Some(url) => match service_db::has_fsync(url).await {
+            Ok(true) => "PostgreSQL",
+            // Commits are then nearly free, which changes the ranking of the strategies.
+            Ok(false) => "PostgreSQL with fsync=off",
+            // The user probably pasted a suggested command with its redacted password.
+            Err(error) if url.contains("***") => {
+                anyhow::bail!("in --database-url, replace *** with the password: {error:#}")
+            }
+            Err(error) => match service_kit::Machine::overload() {
+                Some(overload) => anyhow::bail!("cannot reach PostgreSQL: {error:#}\n{overload}"),
+                None => anyhow::bail!("cannot use the server of --database-url: {error:#}"),
+            },
+        },
+    };
     let handoff = match args.lock_pass_on.map(|time| time.as_millis()) {
         None => String::new(),
-        Some(0) => " without local handoff".to_owned(),
-        Some(ms) => format!(" with a {ms} ms local handoff window"),
+        Some(0) => ", without local handoff".to_owned(),
+        Some(ms) => format!(", with a {ms} ms local handoff window"),
     };
-    format!("{database}{handoff}")
+    Ok(format!("{database}{handoff}"))
 }
 
 /// Returns the environment variables that point a temporary shop at its database and lock servers.
@@ -278,21 +300,6 @@ fn server_variables(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String
         variables.push(("ETCD_URLS", urls.join(",")));
     }
     Ok(variables)
-}
-
-/// Returns a suffix for a startup error, which lists the flags that may have caused it.
-fn advice_on_flags(servers: &[(&str, String)]) -> String {
-    let sentences = servers.iter().map(|(variable, url)| {
-        // Each variable is named after its flag: `REDIS_URL` comes from `--redis-url`.
-        let flag = variable.to_lowercase().replace('_', "-");
-        // The user probably pasted a suggested command with its redacted password.
-        if url.contains("***") {
-            format!(". In --{flag}, replace *** with the password")
-        } else {
-            format!(". Check the address and the password in --{flag}")
-        }
-    });
-    sentences.collect()
 }
 
 /// Prints the servers that come from the environment instead of a flag, once per process.

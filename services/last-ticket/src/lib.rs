@@ -47,9 +47,13 @@ use crate::dedicated_thread::DedicatedThread;
 
 /// Timeout of each readiness wait at startup. The lock cluster's first election takes most of the time.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
+/// How much longer that wait lasts on a machine that is too busy.
+const BUSY_READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// If the front door is not ready by then, a warning names the service that it is waiting for.
 const SLOW_START_WARNING_AFTER: Duration = Duration::from_secs(3);
-/// How long to wait for each service when looking for the one that delays startup.
+/// How long a service may take to say why it is not ready. Its own checks time out earlier.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for each service when comparing their databases.
 const SERVICE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// At shutdown, the longest that the other services wait for checkout to capture its last payments.
 const CHECKOUT_HEAD_START_MAX: Duration = Duration::from_secs(2);
@@ -121,7 +125,10 @@ impl Shop {
             if let Err(stop_error) = services_result {
                 tracing::warn!(error = format!("{stop_error:#}"), "cannot stop after a failed start");
             }
-            Err(error)
+            Err(match service_kit::Machine::overload() {
+                Some(overload) => anyhow::anyhow!("{error:#}\n{overload}"),
+                None => error,
+            })
         })
     }
 
@@ -251,7 +258,7 @@ impl Shop {
         // Wait for every member. Two are enough to sell, but the third may be about to exit because its peers
         // reject its data.
         for node in nodes {
-            service_kit::ready::wait(&format!("http://{}", node.client_addr), READY_TIMEOUT).await?;
+            wait_patiently(&format!("http://{}", node.client_addr)).await?;
         }
 
         if service_kit::ready::wait(&self.front_door(), SLOW_START_WARNING_AFTER).await.is_ok() {
@@ -264,7 +271,7 @@ impl Shop {
             );
         }
 
-        if let Err(error) = service_kit::ready::wait(&self.front_door(), READY_TIMEOUT).await {
+        if let Err(error) = wait_patiently(&self.front_door()).await {
             // Prefer a service's own error, which is more specific.
             self.check_services_ready().await?;
             return Err(error);
@@ -274,11 +281,11 @@ impl Shop {
 
     /// Asks each service directly whether it is ready, and fails with the first unready one's own reason.
     async fn check_services_ready(&self) -> anyhow::Result<()> {
+        let http = service_kit::http_client();
         for (name, service) in &self.services {
             let url = format!("http://{}", service.addr);
-            service_kit::ready::wait(&url, SERVICE_CHECK_TIMEOUT)
-                .await
-                .with_context(|| format!("{name} is not ready"))?;
+            let result = service_kit::ready::check(&http, &url, DIAGNOSIS_TIMEOUT).await;
+            result.map_err(|reason| anyhow::anyhow!("{name} is not ready: {reason}"))?;
         }
         Ok(())
     }
@@ -289,6 +296,14 @@ impl Shop {
         self.threads.push(thread);
         runtime
     }
+}
+
+/// Waits until the service at `url` is ready, and waits longer if the machine is too busy.
+async fn wait_patiently(url: &str) -> anyhow::Result<()> {
+    let Err(error) = service_kit::ready::wait(url, READY_TIMEOUT).await else { return Ok(()) };
+    let overload = service_kit::Machine::overload().ok_or(error)?;
+    tracing::warn!("{overload}; waiting up to {} s more", BUSY_READY_TIMEOUT.as_secs());
+    service_kit::ready::wait(url, BUSY_READY_TIMEOUT).await
 }
 
 /// Returns a token that is cancelled `delay` after `first`.

@@ -1,4 +1,4 @@
-//! Creates the database of a service at its first start, and drops that of a temporary shop.
+//! Creates the database of a service at its first start, and manages the server of a temporary shop.
 
 use anyhow::{Context as _, bail};
 use sqlx::{AssertSqlSafe, Connection as _};
@@ -61,14 +61,36 @@ async fn create(hosts: &HostList) -> anyhow::Result<()> {
     }
 }
 
-/// Drops the database of `url`, and ends its sessions.
+/// Returns whether the server of `url` has `fsync` on. The database of `url` need not exist.
 ///
 /// # Errors
-/// The server cannot be reached, or the role does not own the database.
+/// The URL is wrong, or the server cannot be reached.
+pub async fn has_fsync(url: &str) -> anyhow::Result<bool> {
+    let hosts = super::hosts_with_required_settings(url)?;
+    let mut connection = match hosts.connect().await {
+        Err(error) if error.is_database_missing() => connect_to_other_database(&hosts).await?.0,
+        connected => connected?,
+    };
+    let is_on =
+        sqlx::query_scalar("select current_setting('fsync')::bool").fetch_one(&mut connection).await?;
+    connection.close().await?;
+    Ok(is_on)
+}
+
+/// Drops the database of `url` if it exists, and ends this role's sessions in it.
+///
+/// # Errors
+/// The server cannot be reached, the role does not own the database, or another role is using it.
 pub async fn drop_postgres_database(url: &str) -> anyhow::Result<()> {
+    // `with (force)` needs PostgreSQL 13, and the right to end every session, including autovacuum's. A plain
+    // `drop` stops autovacuum itself, and waits up to 5 seconds for sessions to end.
+    const END_SESSIONS: &str = "select pg_terminate_backend(pid) from pg_stat_activity
+        where datname = $1 and usename = session_user";
+
     let hosts = super::hosts_with_required_settings(url)?;
     let (mut admin, _) = connect_to_other_database(&hosts).await?;
-    let sql = format!("drop database if exists {} with (force)", names::quote_identifier(hosts.database()));
+    sqlx::query(END_SESSIONS).bind(hosts.database()).execute(&mut admin).await?;
+    let sql = format!("drop database if exists {}", names::quote_identifier(hosts.database()));
     sqlx::query(AssertSqlSafe(sql)).execute(&mut admin).await?;
     Ok(admin.close().await?)
 }
@@ -90,7 +112,7 @@ async fn connect_to_other_database(hosts: &HostList) -> anyhow::Result<(PgConnec
         }
     }
     bail!(
-        "the database {name} is missing, and creating it needs a connection to another one. {}",
+        "creating or dropping the database {name} needs a connection to another one. {}",
         failures.join(". ")
     )
 }

@@ -27,7 +27,7 @@ use kit_text::postgres_url;
 use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
 use sqlx_postgres::PgConnection;
 
-pub use self::create::drop_postgres_database;
+pub use self::create::{drop_postgres_database, has_fsync};
 pub(crate) use self::{agreement::AdvisoryLocks, wait::wait_for_server};
 use self::{
     hosts::{HostList, Purpose},

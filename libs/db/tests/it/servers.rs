@@ -174,6 +174,35 @@ async fn a_role_without_createdb_learns_what_to_ask_for_and_then_works() {
     NewAccount::new("ana", 1).insert(&connect(&url).await).await.unwrap();
 }
 
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_role_with_only_createdb_drops_its_database_despite_its_sessions_and_autovacuum() {
+    const VACUUMS: &str =
+        "select exists (select from pg_stat_progress_vacuum where datname = current_database())";
+    let Some(db) = testkit::own_postgres().await else { return };
+    let setup = ["create role modest login createdb", "create database {db} owner modest"];
+    db.administer(&setup).await;
+    db.administer(&["alter system set autovacuum_naptime = 1", "select pg_reload_conf()"]).await;
+    let url = db.url().replace("postgres://postgres@", "postgres://modest@");
+
+    // With these settings, autovacuum needs minutes for the table.
+    let mut session = service_db::connect_to_postgres(&url).await.unwrap();
+    let slow_table =
+        "create table slow with (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1)
+        as select generate_series(1, 200000); delete from slow";
+    sqlx::raw_sql(slow_table).execute(&mut session).await.unwrap();
+    testkit::eventually(testkit::DEADLINE, "autovacuum runs", async || {
+        sqlx::query_scalar::<_, bool>(VACUUMS).fetch_one(&mut session).await.unwrap().then_some(())
+    })
+    .await;
+
+    service_db::drop_postgres_database(&url).await.unwrap();
+    db.administer(&[
+        "do $$ begin assert not exists (select from pg_database where datname = '{db}'); end $$",
+    ])
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_in_latin1_says_why_it_refuses_a_name() {
     let Some(db) = testkit::postgres().await else { return };

@@ -14,17 +14,20 @@ const POLLING: ConstantBuilder =
 pub async fn wait(url: &str, timeout: Duration) -> anyhow::Result<()> {
     let http = http_client();
     let deadline = Instant::now() + timeout;
-    let check = || async {
-        match http.get(format!("{url}/readyz")).timeout(timeout).send().await {
-            Ok(response) if response.status().is_success() => Ok(()),
-            Ok(response) => Err(response_body::text(response)
-                .await
-                .map_or_else(|error| error.to_string(), failure_details)),
-            Err(error) => Err(error.to_string()),
-        }
-    };
-    let result = check.retry(POLLING).when(|_| Instant::now() < deadline).await;
+    let attempt = || check(&http, url, timeout);
+    let result = attempt.retry(POLLING).when(|_| Instant::now() < deadline).await;
     result.map_err(|reason| anyhow!("not ready within {} s: {reason}", timeout.as_secs()))
+}
+
+/// Asks the service with this base URL once whether it is ready. The error says what is missing.
+pub async fn check(http: &reqwest::Client, url: &str, timeout: Duration) -> Result<(), String> {
+    match http.get(format!("{url}/readyz")).timeout(timeout).send().await {
+        Ok(response) if response.status().is_success() => Ok(()),
+        Ok(response) => {
+            Err(response_body::text(response).await.map_or_else(|error| error.to_string(), failure_details))
+        }
+        Err(error) => Err(crate::peer::causes(&error)),
+    }
 }
 
 /// Returns the details of the failed checks in a `/readyz` response, or the whole body if there are none.

@@ -31,6 +31,20 @@ impl Machine {
             os: format!("{} {}", std::env::consts::OS, kernel).trim().to_owned(),
         }
     }
+
+    /// Says that the machine is too busy, if this process has mostly waited for a CPU. Linux only.
+    pub fn overload() -> Option<String> {
+        let (mut running_s, mut waiting_s) = (0.0, 0.0);
+        for thread in std::fs::read_dir("/proc/self/task").ok()?.flatten() {
+            let text = std::fs::read_to_string(thread.path().join("schedstat")).unwrap_or_default();
+            let mut seconds = text.split(' ').map(|nanoseconds| nanoseconds.parse().unwrap_or(0.0) / 1e9);
+            running_s += seconds.next().unwrap_or(0.0);
+            waiting_s += seconds.next().unwrap_or(0.0);
+        }
+        (waiting_s > f64::max(2.0, 5.0 * running_s)).then(|| {
+            format!("the machine is too busy: {waiting_s:.0} s of waiting for {running_s:.1} s of CPU time")
+        })
+    }
 }
 
 /// Leaves out what is unknown.

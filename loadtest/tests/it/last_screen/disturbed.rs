@@ -228,7 +228,10 @@ async fn seats_that_are_sold_and_still_on_offer_are_in_the_headline_and_in_the_c
 #[tokio::test]
 async fn a_database_that_cannot_be_opened_is_blamed_on_its_flag() {
     let (_socket, url) = closed_port();
-    let cases = [("hunter2", "the password in --database-url"), ("***", "In --database-url, replace ***")];
+    let cases = [
+        ("hunter2", "cannot use the server of --database-url: cannot connect"),
+        ("***", "in --database-url, replace ***"),
+    ];
     for_each_concurrent(cases, async |(password, advice)| {
         let url = url.replace("http://", &format!("postgres://ana:{password}@"));
         let dir = tempfile::tempdir().unwrap();

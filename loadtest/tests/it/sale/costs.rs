@@ -160,6 +160,18 @@ async fn only_a_failed_run_keeps_its_databases() {
     assert!(!output.contains("were kept"));
     assert_count(0).await;
 
+    // The test's server does not flush its commits, which the heading of a table must say.
+    let (_, output) = loadtest(&format!("{sale} --strategies atomic --rounds 1"), dir.path()).await;
+    assert!(has_phrase(&output, "of 3 seats, on PostgreSQL with fsync=off. 1 round."));
+
+    // This shop creates a database, and then reaches its role's connection limit.
+    server.administer(&["create role modest login createdb connection limit 2"]).await;
+    let (status, output) = loadtest(&sale.replace("//postgres@", "//modest@"), dir.path()).await;
+    assert_eq!(status, Some(exit::ERROR));
+    assert!(output.contains("too many connections") && output.contains("ended before it was ready"));
+    assert!(!output.contains("--database-url"));
+    assert_count(0).await;
+
     let (status, output) = loadtest(&format!("{sale} --threshold sold==0"), dir.path()).await;
     assert_eq!(status, Some(exit::THRESHOLD_MISSED));
     assert!(output.contains("these databases were kept"));
