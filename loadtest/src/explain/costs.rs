@@ -168,49 +168,77 @@ mod tests {
         Costs { strategies, command: String::new(), settings: String::new() }.compare_medians().unwrap()
     }
 
-    /// Generates a table whose last strategy is `added_ms` slower. Rounds have noise of up to 30 %, a drift
-    /// that all strategies share, and sometimes a stall.
-    fn random_table(seed: u64, sides: usize, rounds: usize, added_ms: f64) -> String {
-        let rng = &mut StdRng::seed_from_u64(seed);
-        let noise = rng.random_range(0.01..0.3);
-        let drift: Vec<f64> = (0..rounds).map(|_| 1.0 + rng.random_range(0.0..0.05)).collect();
-        let stall_chance = if added_ms == 0.0 { 0.05 } else { 0.0 };
-        let costs = Strategy::ALL[..sides].iter().enumerate().map(|(index, &strategy)| {
-            let base_ms = if index == sides - 1 { 5.0 + added_ms } else { 5.0 };
-            let medians = drift.iter().map(|drift| {
-                let stall = if rng.random_bool(stall_chance) { 3.0 } else { 1.0 };
-                base_ms * drift * stall * (1.0 + noise * (rng.random::<f64>() - rng.random::<f64>()))
+    /// Returns in how many of 2,000 generated tables a difference is claimed. The last strategy is `slower`
+    /// times as slow as the others, and `noisier` times as noisy. Their noise is log-normal, with a standard
+    /// deviation of 1 to 10 %. All share a drift, and equal ones sometimes stall.
+    fn claims(sides: usize, rounds: usize, slower: f64, noisier: f64) -> usize {
+        let has_claim = |&seed: &u64| {
+            let rng = &mut StdRng::seed_from_u64(seed);
+            let noise = rng.random_range(0.01..0.1);
+            let drift: Vec<f64> = (0..rounds).map(|_| rng.random_range(1.0..1.05)).collect();
+            let stall_chance = if slower == 1.0 && noisier == 1.0 { 0.05 } else { 0.0 };
+            let costs = Strategy::ALL[..sides].iter().enumerate().map(|(index, &strategy)| {
+                let (ms, noise) =
+                    if index == sides - 1 { (5.0 * slower, noise * noisier) } else { (5.0, noise) };
+                let medians = drift.iter().map(|drift| {
+                    let stall = if rng.random_bool(stall_chance) { 3.0 } else { 1.0 };
+                    let normal = (0..12).map(|_| rng.random::<f64>()).sum::<f64>() - 6.0;
+                    ms * drift * stall * (noise * normal).exp()
+                });
+                cost(strategy, medians)
             });
-            cost(strategy, medians)
-        });
-        sentences(costs.collect())
+            sentences(costs.collect()).contains(" adds ")
+        };
+        let claims = (0..2000).filter(has_claim).count();
+        eprintln!("{sides} sides, {rounds} rounds, {slower} times slower, {noisier} times noisier: {claims}");
+        claims
     }
 
     #[test]
-    fn at_most_5_percent_of_the_tables_of_equal_strategies_claim_a_difference() {
-        for (sides, rounds) in [(2, 1), (2, 2), (2, 3), (4, 3), (16, 3), (4, 10)] {
-            let claims = (0..1000).filter(|&seed| random_table(seed, sides, rounds, 0.0).contains(" adds "));
-            let claims = claims.count();
-            assert!(claims <= 50, "{sides} sides, {rounds} rounds: {claims} of 1000");
+    fn at_most_4_percent_of_the_tables_of_equal_strategies_claim_a_difference() {
+        for (sides, rounds) in [(2, 1), (2, 2), (2, 3), (4, 3), (16, 3), (2, 4), (4, 10)] {
+            for noisier in [1.0, 10.0] {
+                assert!(claims(sides, rounds, 1.0, noisier) <= 80);
+            }
         }
     }
 
     #[test]
-    fn a_large_difference_is_found() {
-        for seed in 0..200 {
-            let text = random_table(seed, 4, 3, 20.0);
-            assert!(text.contains("raft-unfenced adds "), "seed {seed}: {text}");
+    fn a_large_difference_is_found_and_more_rounds_find_a_smaller_one() {
+        // (strategies, rounds, how much slower one is, in how many of 2,000 tables that must be found)
+        for (sides, rounds, slower, claims_min) in
+            [(4, 3, 5.0, 1990), (2, 3, 2.0, 1950), (2, 3, 1.4, 1500), (2, 7, 1.4, 1990), (2, 7, 1.1, 1200)]
+        {
+            assert!(claims(sides, rounds, slower, 1.0) >= claims_min);
         }
     }
 
     #[test]
     fn the_test_agrees_with_the_table_of_the_t_distribution() {
-        // With 4 degrees of freedom, the two-sided p-value is 0.01 at t = 4.604. 3 comparisons allow that.
-        for (t, differs) in [(4.59, false), (4.62, true)] {
-            let shift = t * (2.0_f64 / 3.0).sqrt();
-            let [a, b] = [0.0, shift]
-                .map(|mean| cost(Strategy::Raft, [-1.0, 0.0, 1.0].iter().map(|x| f64::exp(mean + x))));
-            assert_eq!(a.clearly_differs_from(&b, 3), differs, "{t}");
+        // These values of t have the two-sided p-value 0.01, which 3 comparisons allow.
+        for (rounds, critical) in [(2, 63.657), (3, 9.925), (4, 5.841), (5, 4.604), (6, 4.032), (31, 2.750)] {
+            for (t, differs) in [(critical - 0.002, false), (critical + 0.002, true)] {
+                // The differences 0, 1, 2, … have the standard error √((rounds + 1) / 12).
+                let shift = t * (f64::from(rounds + 1) / 12.0).sqrt() - f64::from(rounds - 1) / 2.0;
+                let drift = |round: i32| f64::from(round % 3 + 1);
+                let a = cost(
+                    Strategy::Raft,
+                    (0..rounds).map(|round| drift(round) * (f64::from(round) + shift).exp()),
+                );
+                let b = cost(Strategy::Atomic, (0..rounds).map(drift));
+                assert_eq!(a.clearly_differs_from(&b, 3), differs, "{rounds} rounds, t = {t}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_p99_of_fewer_than_100_buyers_is_called_the_maximum() {
+        for (timed_buyers, name) in [(99, "max"), (100, "p99")] {
+            let mut raft = cost(Strategy::Raft, [1.0, 2.0].into_iter());
+            raft.rounds[1].timed_buyers = timed_buyers;
+            let costs = Costs { strategies: vec![raft], command: String::new(), settings: String::new() };
+            let text = costs.text(&crate::explain::conclusion::Conclusion::incomplete(None, ""));
+            assert!(text.contains(&format!("{name} (range)")), "{text}");
         }
     }
 

@@ -1,11 +1,11 @@
 //! [`Costs`]: each strategy's damage and latency in `loadtest sale --strategies`, as in its JSON report.
 
-use buyers::stats::{Percentiles, median};
+use buyers::stats::{Percentiles, mean, median};
 use buyers::{Evidence, SideReport, Verdict};
 use serde::{Deserialize, Serialize};
 use ticketing_types::Strategy;
 
-use super::stats::TicketStats;
+use super::stats::{P99_SAMPLES_MIN, TicketStats};
 
 /// How often a table may claim a difference between strategies that have none.
 const FALSE_CLAIMS_MAX: f64 = 0.03;
@@ -41,6 +41,18 @@ pub(crate) struct RoundCost {
     /// an unprotected shop sells more afterwards.
     pub(crate) timed_buyers: usize,
     pub(crate) ticket_ms: Option<Percentiles>,
+}
+
+impl Costs {
+    /// Returns the name of the highest percentile that the rounds can show, and how to read it.
+    pub(crate) fn tail(&self) -> (&'static str, fn(Percentiles) -> f64) {
+        let mut rounds = self.strategies.iter().flat_map(|cost| &cost.rounds);
+        if rounds.any(|round| round.timed_buyers < P99_SAMPLES_MIN) {
+            ("max", |ms| ms.max)
+        } else {
+            ("p99", |ms| ms.p99)
+        }
+    }
 }
 
 impl RoundCost {
@@ -87,24 +99,29 @@ impl Cost {
 
     /// Whether the two medians differ by more than the rounds' noise, given this many `comparisons`.
     ///
-    /// This is Student's t-test on the logarithms of the rounds' medians, with a Bonferroni correction. A
-    /// round is the unit, because the buyers of one round share the machine's state.
+    /// This is a paired t-test on the logarithms of the rounds' medians, with a Bonferroni correction. A
+    /// round is the unit, because its buyers share the machine's state. Pairing does not assume equal noise.
     pub(crate) fn clearly_differs_from(&self, other: &Self, comparisons: usize) -> bool {
-        let rounds = self.times().count().min(other.times().count());
-        let [(mean_a, squares_a), (mean_b, squares_b)] = [self, other].map(|cost| {
-            let logs = cost.times().take(rounds).map(|ms| ms.p50.ln());
-            let mean = logs.clone().sum::<f64>() / rounds as f64;
-            (mean, logs.map(|log| (log - mean).powi(2)).sum::<f64>())
-        });
-        // The t distribution has a closed form for even degrees of freedom, here 2 × (rounds − 1). See
-        // Abramowitz and Stegun, 26.7.4. `angle` is atan(t / √degrees).
-        let angle = (mean_a - mean_b).abs().atan2((2.0 * (squares_a + squares_b) / rounds as f64).sqrt());
-        let mut term = angle.sin();
-        let mut p_value = 1.0;
-        for k in 1..rounds {
-            p_value -= term;
-            term *= angle.cos().powi(2) * (2 * k - 1) as f64 / (2 * k) as f64;
-        }
-        p_value * comparisons as f64 <= FALSE_CLAIMS_MAX
+        let differences: Vec<_> =
+            self.times().zip(other.times()).map(|(a, b)| (a.p50 / b.p50).ln()).collect();
+        let rounds = differences.len();
+        let Some(mean) = mean(&differences).filter(|_| rounds > 1) else { return false };
+        let squares: f64 = differences.iter().map(|difference| (difference - mean).powi(2)).sum();
+        let angle = mean.abs().atan2((squares / rounds as f64).sqrt());
+        p_value(angle, rounds - 1) * comparisons as f64 <= FALSE_CLAIMS_MAX
     }
+}
+
+/// Returns the two-sided p-value of Student's t, where `angle` is atan(t / √degrees). See Abramowitz and
+/// Stegun, 26.7.3 and 26.7.4.
+fn p_value(angle: f64, degrees: usize) -> f64 {
+    let (sin, cos) = angle.sin_cos();
+    let is_even = degrees.is_multiple_of(2);
+    let mut term = if is_even { sin } else { sin * cos };
+    let mut sum = 0.0;
+    for k in (2 + degrees % 2..=degrees).step_by(2) {
+        sum += term;
+        term *= cos * cos * (k - 1) as f64 / k as f64;
+    }
+    1.0 - if is_even { sum } else { (angle + sum) / std::f64::consts::FRAC_PI_2 }
 }

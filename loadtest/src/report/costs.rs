@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::charts::bars::Chart;
 use super::colors::Colors;
+use super::comparison::details::two_lines;
 use super::markdown::{self, escape};
 use super::reserved_files::{Format, ReportFile, with_result};
 use super::style::{class_of, sheet};
@@ -13,9 +14,6 @@ use crate::explain::conclusion::Conclusion;
 use crate::measurements::cell::range;
 use crate::measurements::costs::{Cost, Costs};
 use crate::measurements::stats::time;
-
-const HEADERS: [&str; 7] =
-    ["strategy", "protection", "oversold", "median ms\nto a ticket", "p99 (range)", "not\nserved", "verdict"];
 
 #[derive(Template)]
 #[template(path = "costs.html")]
@@ -31,9 +29,9 @@ impl Costs {
             let keep = |(column, _): &(usize, String)| *column != 1 || has_summaries;
             let columns =
                 |cells: [String; 7]| cells.into_iter().enumerate().filter(keep).map(|(_, cell)| cell);
-            let headers = HEADERS.map(super::comparison::details::two_lines);
+            let headers = self.headers().map(|header| two_lines(&header));
             let mut table = service_kit::table_of_numbers(columns(headers), 1 + usize::from(has_summaries));
-            table.add_rows(self.strategies.iter().map(|cost| columns(cost.cells())));
+            table.add_rows(self.strategies.iter().map(|cost| columns(self.cells(cost))));
             table.trim_fmt() + "\n"
         };
         let full = format_table(true);
@@ -57,8 +55,8 @@ impl Costs {
 
     fn markdown(&self, conclusion: &Conclusion) -> String {
         let rows: Vec<_> =
-            self.strategies.iter().map(|cost| cost.cells().map(|it| escape(&it)).into()).collect();
-        let headers = HEADERS.map(escape);
+            self.strategies.iter().map(|cost| self.cells(cost).map(|it| escape(&it)).into()).collect();
+        let headers = self.headers().map(|header| escape(&header));
         let table = markdown::table(&headers.each_ref().map(String::as_str), 2..6, &rows);
 
         let mut paragraphs = vec![table.trim_end().to_owned()];
@@ -70,24 +68,29 @@ impl Costs {
         paragraphs.push(Conclusion { explanation: None, ..conclusion.clone() }.markdown());
         paragraphs.join("\n\n")
     }
-}
 
-impl Cost {
-    /// Returns this strategy's row, under [`HEADERS`].
-    fn cells(&self) -> [String; 7] {
-        let oversold: Option<Vec<_>> = self.rounds.iter().map(|round| round.oversold).collect();
-        let has_run = !self.rounds.is_empty();
+    fn headers(&self) -> [String; 7] {
+        let tail = format!("{} (range)", self.tail().0);
+        ["strategy", "protection", "oversold", "median ms\nto a ticket", &tail, "not\nserved", "verdict"]
+            .map(str::to_owned)
+    }
+
+    /// Returns a strategy's row.
+    fn cells(&self, cost: &Cost) -> [String; 7] {
+        let oversold: Option<Vec<_>> = cost.rounds.iter().map(|round| round.oversold).collect();
+        let has_run = !cost.rounds.is_empty();
         let or_dash = |cell: Option<String>| cell.filter(|_| has_run).unwrap_or_else(|| "–".to_owned());
-        let p99s = self.times().map(|ms| ms.p99);
-        let [low, high] = [p99s.clone().fold(f64::INFINITY, f64::min), p99s.fold(0.0, f64::max)].map(time);
+        let (_, tail) = self.tail();
+        let tails = cost.times().map(tail);
+        let [low, high] = [tails.clone().fold(f64::INFINITY, f64::min), tails.fold(0.0, f64::max)].map(time);
         [
-            self.strategy.to_string(),
-            self.strategy.summary().to_owned(),
+            cost.strategy.to_string(),
+            cost.strategy.summary().to_owned(),
             or_dash(Some(oversold.map_or("?".to_owned(), |counts| range(counts).to_string()))),
-            or_dash(self.ticket_ms.map(|ms| time(ms.p50))),
-            or_dash(self.ticket_ms.map(|ms| format!("{} ({low}–{high})", time(ms.p99)))),
-            or_dash(Some(self.unserved.to_string())),
-            self.verdict.name().to_owned(),
+            or_dash(cost.ticket_ms.map(|ms| time(ms.p50))),
+            or_dash(cost.ticket_ms.map(|ms| format!("{} ({low}–{high})", time(tail(ms))))),
+            or_dash(Some(cost.unserved.to_string())),
+            cost.verdict.name().to_owned(),
         ]
     }
 }

@@ -117,6 +117,9 @@ pub(crate) struct StatusStats {
     pub(crate) max_ms: f64,
 }
 
+/// With fewer samples, the 99th percentile by nearest rank is the maximum.
+pub(crate) const P99_SAMPLES_MIN: usize = 100;
+
 /// A latency distribution, in milliseconds.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Latencies {

@@ -57,8 +57,10 @@ impl RunStats {
         };
         for (name, ms) in latencies {
             let Some(ms) = ms else { continue };
-            let [p50, p95, p99, max] = [ms.p50, ms.p95, ms.p99, ms.max].map(time);
-            lines.push((name, format!("median {p50} ms, p95 {p95} ms, p99 {p99} ms, max {max} ms")));
+            // With few samples, a high percentile is merely the maximum.
+            let high = [("p95", ms.p95), ("p99", ms.p99)].into_iter().filter(|&(_, value)| value < ms.max);
+            let high: String = high.map(|(name, value)| format!("{name} {} ms, ", time(value))).collect();
+            lines.push((name, format!("median {} ms, {high}max {} ms", time(ms.p50), time(ms.max))));
         }
 
         lines.push(("errors", describe_errors(total)));

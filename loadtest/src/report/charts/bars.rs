@@ -1,14 +1,14 @@
 //! The bar charts for the `last-tickets` experiment and for a sale's costs, with one bar per strategy.
 
-use buyers::stats::{Percentiles, ServedWithin};
+use buyers::stats::ServedWithin;
 use buyers::{LockTimings, SideReport, Verdict};
 use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{Strategy, plural};
 
 use super::axis::Axis;
-use crate::measurements::costs::Cost;
+use crate::measurements::costs::Costs;
 use crate::measurements::experiment_report::side_name;
-use crate::measurements::stats::time;
+use crate::measurements::stats::{P99_SAMPLES_MIN, time};
 
 /// A chart of stacked bars, which `templates/charts.html` renders.
 pub(crate) struct Chart {
@@ -16,7 +16,7 @@ pub(crate) struct Chart {
     /// Tells the reader what the chart includes and omits.
     pub(crate) note: String,
     /// The name of each segment of a bar.
-    pub(crate) legend: &'static [&'static str],
+    pub(crate) legend: Vec<&'static str>,
     pub(crate) axis: Axis,
     pub(crate) bars: Vec<Bar>,
 }
@@ -42,7 +42,7 @@ impl Chart {
                  purchases of an event at once. Only these can race, so more buyers do not always oversell \
                  more."
             ),
-            legend: &["tickets with a seat", "oversold: tickets without a seat"],
+            legend: vec!["tickets with a seat", "oversold: tickets without a seat"],
             axis: axis("tickets sold", &bars),
             bars,
         }
@@ -63,7 +63,7 @@ impl Chart {
                    is measured for purchases that got a ticket, and excludes the time before a retry. Extra \
                    tickets lengthen it, so unprotected strategies are left out."
                 .to_owned(),
-            legend: &["in the admission queue", "waiting for the lock", "holding it", "releasing it"],
+            legend: vec!["in the admission queue", "waiting for the lock", "holding it", "releasing it"],
             axis: axis("milliseconds per request, on average", &bars),
             bars,
         }
@@ -99,24 +99,28 @@ impl Chart {
             );
         }
 
+        let mut rounds = shown.iter().flat_map(|strategy| &strategy.rounds);
+        let has_few_buyers = rounds.all(|round| round.buyers < P99_SAMPLES_MIN as i64);
         let bars: Vec<_> = shown.into_iter().map(latency_bar).collect();
         Self {
             title: "Time until a ticket or a rejection",
             note,
-            legend: &["median", "p95", "p99"],
+            legend: vec!["median", "p95", if has_few_buyers { "max" } else { "p99" }],
             axis: axis("milliseconds after the buyer's click", &bars),
             bars,
         }
     }
 
     /// Charts each strategy's time to a ticket in a sale.
-    pub(crate) fn ticket_times(costs: &[Cost]) -> Self {
-        let bars = costs.iter().filter_map(|cost| {
-            let Percentiles { p50, p95, p99, .. } = cost.ticket_ms?;
-            let words = format!("{} ms", [p50, p95, p99].map(time).join(", "));
+    pub(crate) fn ticket_times(costs: &Costs) -> Self {
+        let (tail_name, tail) = costs.tail();
+        let bars = costs.strategies.iter().filter_map(|cost| {
+            let ms = cost.ticket_ms?;
+            let (p50, p95, tail) = (ms.p50, ms.p95, tail(ms));
+            let words = format!("{} ms", [p50, p95, tail].map(time).join(", "));
             Some(Bar {
                 name: cost.strategy.name(),
-                segments: vec![p50, p95 - p50, p99 - p95],
+                segments: vec![p50, p95 - p50, tail - p95],
                 words,
                 is_endless: false,
             })
@@ -125,7 +129,7 @@ impl Chart {
         Self {
             title: "Time to a ticket",
             note: "The medians over the rounds.".to_owned(),
-            legend: &["median", "p95", "p99"],
+            legend: vec!["median", "p95", tail_name],
             axis: axis("milliseconds after the buyer's arrival", &bars),
             bars,
         }

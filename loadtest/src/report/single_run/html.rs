@@ -4,7 +4,8 @@ use askama::Template;
 
 use super::RunReport;
 use crate::measurements::stats::{
-    Column, RequestStats, RunStats, STATUS_NO_RESPONSE, StatusStats, TicketStats, count, rate, time,
+    Column, P99_SAMPLES_MIN, RequestStats, RunStats, STATUS_NO_RESPONSE, StatusStats, TicketStats, count,
+    rate, time,
 };
 use crate::report::charts::over_time::{self, Chart};
 use crate::report::scoreboard::{self, Card};
@@ -20,7 +21,11 @@ const COLUMNS: [Column; 10] = [
     ("median", |row| row.ms.map(|ms| ms.p50), time),
     ("p90", |row| row.ms.map(|ms| ms.p90), time),
     ("p95", |row| row.ms.map(|ms| ms.p95), time),
-    ("p99", |row| row.ms.map(|ms| ms.p99), time),
+    (
+        "p99",
+        |row| row.ms.filter(|ms| row.count >= P99_SAMPLES_MIN as u64 || ms.p99 < ms.max).map(|ms| ms.p99),
+        time,
+    ),
     ("max", |row| row.ms.map(|ms| ms.max), time),
 ];
 
