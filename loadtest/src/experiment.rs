@@ -14,6 +14,9 @@ use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 use self::Method::{Arrivals, Burst, Partition, Pause};
 use self::Subject::{BillingLock, CheckoutLock, Failover, GatewayKey, SeatStrategy, WriteCheck};
 
+/// The second pair of sides of `lost-reply`: fresh and stable keys with the charge strategy `unique`.
+pub(crate) const KEYS_WITH_UNIQUE: [&str; 2] = ["fresh-unique", "stable-unique"];
+
 /// An experiment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -166,6 +169,11 @@ impl Experiment {
             GatewayKey => PaymentKey::Fresh.name(),
             WriteCheck => Strategy::RaftUnfenced.name(),
         }
+    }
+
+    /// Whether damage is expected on the side with this setting.
+    pub(crate) fn is_unprotected(self, setting: &str) -> bool {
+        setting == self.unprotected() || setting == KEYS_WITH_UNIQUE[0]
     }
 
     /// Returns what the judge compares the sides with.

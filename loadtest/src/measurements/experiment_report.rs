@@ -134,6 +134,8 @@ pub(crate) fn side_name(setting: &str) -> &str {
     match setting {
         "fresh" => "fresh keys",
         "stable" => "stable keys",
+        "fresh-unique" => "fresh keys + unique constraint",
+        "stable-unique" => "stable keys + unique constraint",
         "none" => "no protection",
         "raft-unfenced" => "lock alone",
         "raft" => "lock + check",

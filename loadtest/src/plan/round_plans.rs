@@ -12,7 +12,7 @@ use ticketing_types::plural;
 use ticketing_types::{Card, ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
 use crate::cli::CompareArgs;
-use crate::experiment::{Experiment, Method, Subject};
+use crate::experiment::{Experiment, KEYS_WITH_UNIQUE, Method, Subject};
 use crate::measurements::traffic;
 
 /// Maximum buyers in a double-charge experiment. Each of them gets a seat, and can be charged twice.
@@ -52,6 +52,7 @@ pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
 pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static str, Plan)> {
     let plan = base_plan(experiment, args);
     let with_strategy = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
+    let adds_unique = args.charge_strategy.is_none() && !args.given.strategies;
     match experiment.subject() {
         Subject::SeatStrategy if experiment.compares_strategies() => {
             args.strategies.iter().map(with_strategy).collect()
@@ -78,7 +79,7 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
                 }
                 other => vec![ChargeStrategy::None, other],
             };
-            if args.charge_strategy.is_none() && !args.given.strategies {
+            if adds_unique {
                 charge_strategies.push(ChargeStrategy::Unique);
             }
             let side = |strategy: ChargeStrategy| {
@@ -87,8 +88,15 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
             charge_strategies.into_iter().map(side).collect()
         }
         Subject::GatewayKey => {
-            let side = |key: PaymentKey| (key.name(), Plan { payment_key: Some(key), ..plan.clone() });
-            vec![side(PaymentKey::Fresh), side(PaymentKey::Stable)]
+            let keys = [PaymentKey::Fresh, PaymentKey::Stable];
+            let with_key = |key| Plan { payment_key: Some(key), ..plan.clone() };
+            let mut sides = Vec::from(keys.map(|key| (key.name(), with_key(key))));
+            if adds_unique {
+                let plans =
+                    keys.map(|key| Plan { charge_strategy: Some(ChargeStrategy::Unique), ..with_key(key) });
+                sides.extend(KEYS_WITH_UNIQUE.into_iter().zip(plans));
+            }
+            sides
         }
     }
 }
@@ -232,8 +240,10 @@ mod tests {
         for &experiment in comparisons.chain([&Experiment::Traffic]) {
             let sides = sides(experiment, &args);
             assert!(sides.len() >= 2, "{experiment:?}");
-            let (_, first) = &sides[0];
-            for (name, plan) in &sides[1..] {
+            let groups = sides.chunks(if experiment.tests_payment_key() { 2 } else { sides.len() });
+            for (first, (name, plan)) in
+                groups.flat_map(|group| group[1..].iter().map(|side| (&group[0].1, side)))
+            {
                 let differs = [
                     plan.strategy != first.strategy,
                     plan.charge_strategy() != first.charge_strategy(),

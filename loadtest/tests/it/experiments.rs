@@ -135,11 +135,14 @@ fn assert_summary_table(report: &serde_json::Value, output: &str) {
     // Each of the 30 lost replies causes a second charge, and a gateway timeout can add more.
     let charged_twice = report["experiments"][3]["sides"][0]["rounds"][0]["double_charged"].as_u64().unwrap();
     assert!(charged_twice >= 30, "{output}");
+    let with_unique = &report["experiments"][3]["sides"][2]["rounds"][0];
+    assert_eq!(with_unique["charge_strategy"], "unique");
+    assert!(with_unique["double_charged"].as_u64() >= Some(30), "{output}");
     for row in [
         "protection alone check alone",
         "a lock holder is paused – 1 0 –",
-        &format!("30 replies lost, fresh keys – – {charged_twice} –"),
-        "30 replies lost, stable keys – – 0 –",
+        &format!("30 replies lost, fresh keys – – {charged_twice} {}", with_unique["double_charged"]),
+        "30 replies lost, stable keys – – 0 0",
         "optimistic Optimistic locking: version check and retry 0 pass",
         "The lock alone cannot stop a paused holder. The check can: it refused 1 write.",
     ] {

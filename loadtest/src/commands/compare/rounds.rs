@@ -9,7 +9,7 @@ use buyers::{Plan, Progress, RoundReport, RunId, Shop, ShopError, held_lock, jud
 
 use super::progress_meter::ProgressMeter;
 use crate::cli::CompareArgs;
-use crate::experiment::{Experiment, Method, Subject};
+use crate::experiment::{Experiment, KEYS_WITH_UNIQUE, Method, Subject};
 use crate::measurements::experiment_report::ExperimentReport;
 use crate::measurements::timeline::Timeline;
 use crate::measurements::traffic::Curve;
@@ -191,7 +191,10 @@ pub(crate) fn judge_experiment(
     traffic: Option<Curve>,
 ) -> ExperimentReport {
     let control = judge::Control { rates: traffic.as_ref().map(Curve::rates), ..experiment.control() };
-    let sides = judge::sides(sides, Some(control));
+    // The second pair of `lost-reply` has its own control.
+    let (second_pair, sides) = sides.into_iter().partition(|side| KEYS_WITH_UNIQUE.contains(&side.setting));
+    let mut sides = judge::sides(sides, Some(control));
+    sides.extend(judge::sides(second_pair, Some(judge::Control { setting: KEYS_WITH_UNIQUE[0], ..control })));
     ExperimentReport {
         name: experiment,
         scenario: round_plans::scenario(experiment, args),

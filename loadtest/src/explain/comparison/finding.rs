@@ -8,7 +8,7 @@
 use buyers::{RoundReport, Verdict};
 use ticketing_types::{PaymentKey, Strategy, plural};
 
-use crate::experiment::{Experiment, Subject};
+use crate::experiment::{Experiment, KEYS_WITH_UNIQUE, Subject};
 use crate::measurements::experiment_report::{ExperimentReport, is_protected, side_name};
 
 /// An experiment's result in prose.
@@ -206,6 +206,12 @@ pub(crate) fn description(report: &ExperimentReport) -> String {
              election: 1 seat, charge strategy unique.",
             report.same
         ),
+        Experiment::LostReply if report.side(KEYS_WITH_UNIQUE[0]).is_some() => {
+            format!(
+                "{text} {} repeat the pair with the charge strategy unique.",
+                KEYS_WITH_UNIQUE.join(" and ")
+            )
+        }
         name if name.tests_charge_lock() && report.side(name.database_alone()).is_some() => {
             text + " unique replaces the lock with a unique constraint."
         }

@@ -77,7 +77,7 @@ pub(crate) fn gap(report: &ExperimentReport) -> Option<String> {
     let sides = label_sides(report, lacks_result)?;
 
     // If no protected side has a result, the whole scenario counts as untested.
-    let mut protected = report.sides.iter().filter(|side| side.setting != report.name.unprotected());
+    let mut protected = report.sides.iter().filter(|side| !report.name.is_unprotected(side.setting));
     Some(if protected.all(lacks_result) { report.scenario.clone() } else { sides })
 }
 

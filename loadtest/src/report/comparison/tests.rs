@@ -46,7 +46,7 @@ fn random_rounds(
     let is_unknown = rng.random_bool(problems.chance);
     let has_retries = rng.random_bool(problems.chance);
     let is_broken = rng.random_bool(problems.chance);
-    let is_unprotected = setting == name.unprotected();
+    let is_unprotected = name.is_unprotected(setting);
     if is_skipped {
         return Vec::new();
     } else if is_unknown {

@@ -10,6 +10,7 @@ use ticketing_types::{ChargeStrategy, Strategy};
 
 pub(super) use self::text::colored_summary;
 use super::cells::NOT_RUN;
+use crate::experiment::KEYS_WITH_UNIQUE;
 use crate::measurements::cell::Cell;
 use crate::measurements::experiment_report::{ExperimentReport, side_name};
 use buyers::{SideReport, Verdict};
@@ -69,7 +70,7 @@ pub(super) struct Line {
 struct Scenario<'a> {
     experiment: &'a ExperimentReport,
     label: String,
-    sides: &'a [SideReport],
+    sides: Vec<&'a SideReport>,
 }
 
 impl Summary {
@@ -118,18 +119,18 @@ impl Group {
 }
 
 impl<'a> Scenario<'a> {
-    /// The `lost-reply` sides use the same lock, and thus the same column, so each is a scenario.
+    /// The columns are protections, so each payment key of `lost-reply` is a separate scenario.
     fn all_of(experiment: &'a ExperimentReport) -> Vec<Self> {
         let ExperimentReport { name, scenario, sides, .. } = experiment;
         if !name.tests_payment_key() {
-            return vec![Self { experiment, label: scenario.clone(), sides }];
+            return vec![Self { experiment, label: scenario.clone(), sides: sides.iter().collect() }];
         }
-        let of_side = |side: &'a SideReport| Self {
+        let of_key = |key: usize| Self {
             experiment,
-            label: format!("{scenario}, {} keys", side.setting),
-            sides: std::slice::from_ref(side),
+            label: format!("{scenario}, {} keys", sides[key].setting),
+            sides: sides[key..].iter().step_by(2).collect(),
         };
-        sides.iter().map(of_side).collect()
+        vec![of_key(0), of_key(1)]
     }
 
     /// Builds the table row, unless no side has a column.
@@ -180,7 +181,7 @@ impl<'a> Scenario<'a> {
     }
 
     fn side_in(&self, column: Column) -> Option<&'a SideReport> {
-        self.sides.iter().find(|side| self.column_of(side) == Some(column))
+        self.sides.iter().copied().find(|side| self.column_of(side) == Some(column))
     }
 
     fn column_of(&self, side: &SideReport) -> Option<Column> {
@@ -200,6 +201,9 @@ impl<'a> Scenario<'a> {
     fn strategy(&self, side: &SideReport) -> &'static str {
         if !self.experiment.name.tests_payment_key() {
             return side.setting;
+        }
+        if KEYS_WITH_UNIQUE.contains(&side.setting) {
+            return ChargeStrategy::Unique.name();
         }
         // These sides differ in their payment key, so only their rounds know billing's strategy.
         let strategy = side.rounds.first().map(|round| round.charge_strategy);

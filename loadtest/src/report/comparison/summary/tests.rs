@@ -157,12 +157,14 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
         let mut reports = Vec::new();
         for &name in &names {
             let (report, cases) = random_experiment(&mut rng, name);
-            // The first side has no protection, except in `leader-fails`.
-            let race_does_damage =
-                name == Experiment::LeaderFails || matches!(cases[0].outcome, Damage | Violation);
             check_finding(&report, &cases);
 
-            for (side, SideCase { outcome, damage }) in report.sides.iter().zip(cases) {
+            for (index, (side, &SideCase { outcome, damage })) in report.sides.iter().zip(&cases).enumerate()
+            {
+                // The first side has no protection, except in `leader-fails`. `lost-reply` has two pairs.
+                let control = &cases[if name == Experiment::LostReply { index / 2 * 2 } else { 0 }];
+                let race_does_damage =
+                    name == Experiment::LeaderFails || matches!(control.outcome, Damage | Violation);
                 let damage_range =
                     if side.rounds.len() > 1 { format!("0–{damage}") } else { damage.to_string() };
                 let expected = match outcome {
@@ -345,7 +347,7 @@ fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
 #[test]
 fn expected_damage_under_a_lock_is_explained_with_its_count() {
     let reports = [(Experiment::PausedHolder, 1), (Experiment::LostReply, 47)].map(|(name, damage)| {
-        let outcome = |side: &str| if side == name.unprotected() { Damage } else { Clean };
+        let outcome = |side: &str| if name.is_unprotected(side) { Damage } else { Clean };
         experiment(name, |side| vec![round(name, outcome(side), damage, Some(1))])
     });
 
@@ -365,8 +367,9 @@ fn expected_damage_is_yellow_a_failure_red_and_a_zero_green() {
 #[test]
 fn only_the_json_says_that_a_lost_reply_is_a_race() {
     let name = Experiment::LostReply;
-    let report =
-        experiment(name, |side| vec![round(name, if side == "fresh" { Damage } else { Clean }, 50, None)]);
+    let report = experiment(name, |side| {
+        vec![round(name, if name.is_unprotected(side) { Damage } else { Clean }, 50, None)]
+    });
 
     assert!(crate::report::experiment(&report).contains("\ndamage   fresh"));
     assert!(!crate::report::experiment(&report).contains("race"));
