@@ -22,7 +22,7 @@
 //! | | `web_dashboard`, `options`, `threshold`, `args`, `field` | read the options, the thresholds and the flags |
 //! | basics | `metrics`, `sources`, [`condition`], `failure`, `limits` | samples, files, comparisons, errors, limits |
 //! | | `linking`, `recording` | the formats and the exports of the modules; the requests over time, for a report |
-//! | | `output` | the files of `--out` |
+//! | | `bytecode`, `output` | the compiled modules; the files of `--out` |
 //!
 //! `docs/reference/k6.md` lists the main differences from k6 1.2.3. These are the small ones:
 //!
@@ -40,6 +40,7 @@ mod api;
 mod args;
 mod arrivals;
 mod attack;
+mod bytecode;
 pub mod condition;
 mod event_loop;
 mod events;

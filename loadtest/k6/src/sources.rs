@@ -9,6 +9,7 @@ use indexmap::IndexMap;
 use kit_text::{file, shell_word};
 use parking_lot::Mutex;
 
+use crate::bytecode::Bytecode;
 use crate::limits;
 use crate::linking::Linking;
 
@@ -16,6 +17,7 @@ pub(crate) struct Sources {
     /// The path of the script itself, or `-` for standard input.
     pub(crate) main: String,
     pub(crate) linking: Linking,
+    pub(crate) bytecode: Bytecode,
     /// The JavaScript files by path, in loading order.
     modules: Mutex<IndexMap<String, Arc<str>>>,
     /// The files that the script has passed to `open`, by path.
@@ -26,7 +28,13 @@ impl Sources {
     pub(crate) fn new(script: &Path) -> Self {
         let main =
             if script == "-" { "-".to_owned() } else { resolve_relative("", &script.to_string_lossy()) };
-        Self { main, linking: Linking::default(), modules: Mutex::default(), data: Mutex::default() }
+        Self {
+            main,
+            linking: Linking::default(),
+            bytecode: Bytecode::default(),
+            modules: Mutex::default(),
+            data: Mutex::default(),
+        }
     }
 
     /// Returns the text of a JavaScript file, reading it on first use.

@@ -12,7 +12,7 @@ use rquickjs::context::EvalOptions;
 use rquickjs::function::{Constructor, Rest, This};
 use rquickjs::object::Accessor;
 use rquickjs::{
-    ArrayBuffer, Coerced, Ctx, Error, Exception, Function, IntoJs, Object, Result, TypedArray, Value,
+    ArrayBuffer, Coerced, Ctx, Error, Exception, Function, IntoJs, Module, Object, Result, TypedArray, Value,
 };
 
 use crate::failure::Exit;
@@ -149,6 +149,19 @@ impl<'js> Call<'js> {
 impl<'js> Call<'js> {
     pub(super) fn source(&self, path: &str) -> Result<Arc<str>> {
         self.vu.test.sources.module(path).map_err(|why| self.error(why))
+    }
+
+    /// Declares an ES module, from its bytecode if possible.
+    pub(super) fn declare_module(&self, name: &str, source: &str) -> Result<Module<'js>> {
+        let test = &self.vu.test;
+        // Only the VU that reads the options saves bytecode, because it runs alone. Otherwise another VU
+        // could find half of an import cycle saved, and the engine cannot compile the rest while it loads
+        // that half.
+        if test.options.get().is_none() {
+            test.sources.bytecode.compile(&self.ctx, name, source)
+        } else {
+            test.sources.bytecode.load(&self.ctx, name, source)
+        }
     }
 
     /// Evaluates strict code whose value is a function.

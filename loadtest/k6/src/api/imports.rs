@@ -103,7 +103,7 @@ pub(super) fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 
 fn declare_es_module<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     let source = call.source(path)?;
-    let module = Module::declare(call.ctx.clone(), path, source.as_bytes())?;
+    let module = call.declare_module(path, &source)?;
     // Libraries use `import.meta.resolve` for paths relative to themselves. Other modules skip its cost.
     if source.contains("import.meta") {
         let base = std::path::absolute(path)?.to_string_lossy().into_owned();

@@ -50,7 +50,7 @@ pub(super) fn is_built_in(name: &str) -> bool {
 /// Declares a built-in module. Its functions are both named exports and members of its default export.
 pub(super) fn declare<'js>(call: &Call<'js>, name: &str) -> Result<Module<'js>> {
     let (source, api) = source_of(call, name)?;
-    let module = Module::declare(call.ctx.clone(), name, source)?;
+    let module = call.declare_module(name, &source)?;
     if !api.is_empty() {
         module.meta()?.set("api", api)?;
     }

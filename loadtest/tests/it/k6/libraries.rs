@@ -33,6 +33,41 @@ async fn the_script_itself_may_be_commonjs() {
     run_both(files.path(), "function.js", exit::K6_OTHER).await;
 }
 
+/// The VU that reads the options compiles the modules, and all later ones load their bytecode.
+#[tokio::test]
+async fn each_vu_gets_its_own_modules_with_their_source_text_and_line_numbers() {
+    let files = write_files(&[
+        (
+            "s.js",
+            "import * as cycle from './a.js';
+            const describe = () => [cycle.count(), cycle.other(), `${cycle.other}`, cycle.line()].join(' | ');
+            console.log('>>', __VU, describe(), import.meta.resolve('./a.js').endsWith('/a.js'));
+            export default async () => console.log('>>', __VU, (await import('./late.js')).count());",
+        ),
+        (
+            "a.js",
+            "export * from './b.js';
+            let calls = await 0;
+            export const count = () => ++calls;",
+        ),
+        (
+            "b.js",
+            "import { count } from './a.js';
+            export const other = () => count();
+            export const line = () => new Error().stack.match(/b.js:\\d+/)[0];",
+        ),
+        ("late.js", "export { count } from './a.js';"),
+    ]);
+    let (status, output) = run_loadtest(files.path(), "s.js --vus 2 --iterations 2").await;
+
+    assert_eq!(status, Some(exit::OK), "{output}");
+    for vu in 0..=2 {
+        assert!(output.contains(&format!(">> {vu} 1 | 2 | () => count() | b.js:3 true")), "{output}");
+    }
+    // Only an iteration imports `late.js`, so it has no bytecode. Either VU may run the first one.
+    assert!(output.contains(">> 1 3\n") || output.contains(">> 2 3\n"), "{output}");
+}
+
 #[tokio::test]
 async fn a_name_that_a_module_lacks_is_an_error_only_for_an_es_module() {
     // A long path must work too, although the JavaScript engine truncates it in its error message.
