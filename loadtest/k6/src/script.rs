@@ -3,6 +3,7 @@
 //! Loading runs the script's top-level code, which k6 calls the init code. Its exported functions can then be
 //! called.
 
+use std::hint::black_box;
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -140,6 +141,7 @@ impl CallError {
 }
 
 fn create_engine(vu: &Rc<Vu>) -> rquickjs::Result<Context> {
+    reserve_heap();
     let runtime = Runtime::new()?;
     runtime.set_memory_limit(limits::VU_HEAP_BYTES);
     runtime.set_max_stack_size(limits::JS_STACK_BYTES);
@@ -152,6 +154,12 @@ fn create_engine(vu: &Rc<Vu>) -> rquickjs::Result<Context> {
         rejection_vu.events.borrow_mut().track_rejection(promise, reason, is_handled);
     })));
     Context::full(&runtime)
+}
+
+/// Grows the thread's heap in one step. glibc would grow it page by page, with over 50 `mprotect` calls per
+/// engine. The block is never written, so it takes no memory.
+fn reserve_heap() {
+    drop(black_box(Vec::<u8>::with_capacity(limits::MIB)));
 }
 
 /// Runs the script's top-level code to completion, and returns its exports.
