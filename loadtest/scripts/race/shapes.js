@@ -195,32 +195,39 @@ export function soldOutTest(readings) {
     ({ step, kind, status }) =>
       (step === 'rest' || step === 'cart') && (kind === 'refusal' || status === 500),
   );
+  const codeTests = examples.map((example) => sameCodesTest(example, readings));
   return (answer) => {
     if (answer.reason) return answer.reason === 'sold out';
     if (answer.problem && examples.some(({ problem }) => problem === answer.problem)) return true;
-    return examples.some(
-      (example) =>
-        hasSameCodes(answer, example, readings) || (answer.isNamed && example.status === answer.status),
-    );
+    if (answer.isNamed && examples.some(({ status }) => status === answer.status)) return true;
+    return codeTests.some((hasSameCodes) => hasSameCodes(answer));
   };
 }
 
 /**
- * Whether two answers have the same shape, and agree in each value that is a code.
- * @param {Shaped} one
- * @param {Shaped} other
+ * Returns a function that tests whether an answer has the example's shape, and agrees with it in each value
+ * that is a code.
+ * @param {Shaped} example
  * @param {Shaped[]} all
+ * @returns {(answer: Shaped) => boolean}
  */
-function hasSameCodes(one, other, all) {
-  const alike = all.filter(({ shape }) => shape === one.shape);
-  const isCode = (/** @type {string} */ place) =>
-    new Set(alike.map((it) => valueAt(it, place))).size <= Math.min(CODES_MAX, alike.length / 2);
-  return (
-    one.shape === other.shape &&
-    Object.keys(one.words)
-      .filter(isCode)
-      .every((place) => valueAt(one, place) === valueAt(other, place))
-  );
+function sameCodesTest(example, all) {
+  const alike = all.filter(({ shape }) => shape === example.shape);
+  /** @type {Map<string, boolean>} Without this cache, testing all answers would take quadratic time. */
+  const known = new Map();
+  /** @param {string} place */
+  function isCode(place) {
+    if (!known.has(place)) {
+      const values = new Set(alike.map((answer) => valueAt(answer, place)));
+      known.set(place, values.size <= Math.min(CODES_MAX, alike.length / 2));
+    }
+    return known.get(place);
+  }
+  return (answer) =>
+    answer.shape === example.shape &&
+    Object.keys(answer.words).every(
+      (place) => valueAt(answer, place) === valueAt(example, place) || !isCode(place),
+    );
 }
 
 /**
