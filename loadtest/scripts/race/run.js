@@ -4,12 +4,8 @@ import exec from 'k6/execution';
 import { isDeclined, isLost, isSuccess } from './answer.js';
 import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
 import { CHARGES, TICKETS, readCount, stableCount } from './count.js';
-import { HAS_LONE_PURCHASE, HIGHEST_BUYER, lateBuyer, leaveLastSeats, likelySeats } from './crowd.js';
-import { buyFirst, repeatPurchases } from './early.js';
-import { callsOfFirstPurchase, loseReplies, noteFailedCall } from './losses.js';
 import { note } from './notes.js';
 import { shopOf } from './plan.js';
-import { report } from './report.js';
 import {
   BUYERS,
   CROWD_MIN,
@@ -37,6 +33,21 @@ import { buyersOf, ofKind, readTickets } from './tickets.js';
 
 export { show } from './answer.js';
 export { SEATS };
+
+// Each buyer of the rush is a VU, with its own copy of every module that it loads. The other steps and the
+// summary run in VU 0, so only that one loads their modules.
+/** @type {any} */
+const NOT_LOADED = {};
+/** @type {typeof import('./early.js')} */
+const { buyFirst, repeatPurchases } = __VU === 0 ? require('./early.js') : NOT_LOADED;
+/** @type {typeof import('./losses.js')} */
+const { callsOfFirstPurchase, loseReplies, noteFailedCall } =
+  __VU === 0 ? require('./losses.js') : NOT_LOADED;
+/** @type {typeof import('./crowd.js')} */
+const { HAS_LONE_PURCHASE, HIGHEST_BUYER, lateBuyer, leaveLastSeats, likelySeats } =
+  __VU === 0 ? require('./crowd.js') : NOT_LOADED;
+/** @type {typeof import('./report.js')} */
+const { report } = __VU === 0 ? require('./report.js') : NOT_LOADED;
 
 /**
  * @import { Answer, Step } from './answer.js'

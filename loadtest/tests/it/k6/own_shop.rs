@@ -54,6 +54,25 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
     .await;
 }
 
+#[tokio::test]
+async fn the_buyers_of_the_rush_do_not_load_the_modules_of_the_other_steps() {
+    let folder = tempfile::tempdir().unwrap();
+    assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
+    for module in ["buyer", "crowd", "early", "losses", "report", "totals", "verdict"] {
+        let path = folder.path().join(format!("race/{module}.js"));
+        let code = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(path, format!("{code}if (__VU === 1) console.log('VU 1 loads {module}');")).unwrap();
+    }
+
+    let shop = Shop::start(ShopSpec { seats: 1, ..CORRECT }).await;
+    let args = format!("run own-shop.js -e URL={} -e BUYERS=4", shop.url);
+    let (status, output) = loadtest(&args, folder.path()).await;
+
+    assert_eq!(status, Some(exit::OK), "{output}");
+    let loaded: Vec<_> = output.lines().filter_map(|line| Some(line.split_once("VU 1 loads ")?.1)).collect();
+    assert_eq!(loaded, ["buyer"]);
+}
+
 #[thorough::only]
 #[tokio::test]
 async fn a_shop_that_is_down_fails_also_under_k6() {
