@@ -41,8 +41,13 @@ def of_shop(
     cpu_after = cpu_seconds([pid, *postgres_backends(database_url)])
 
     cpu_s = sum(seconds - cpu_before.get(process, 0) for process, seconds in cpu_after.items())
-    (peak_kb,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
-    return Cost(cpu_s / repeats, elapsed_s / repeats, int(peak_kb) / 1024)
+    return Cost(cpu_s / repeats, elapsed_s / repeats, peak_mb(pid))
+
+
+def since_start(pid: int, database_url: str | None, started: float) -> Cost:
+    """Returns the whole cost of a shop that was started at this monotonic time."""
+    cpu_s = sum(cpu_seconds([pid, *postgres_backends(database_url)]).values())
+    return Cost(cpu_s, time.monotonic() - started, peak_mb(pid))
 
 
 def of_command(command: Sequence[str]) -> Cost:
@@ -56,6 +61,11 @@ def of_command(command: Sequence[str]) -> Cost:
             output.seek(0)
             raise NoResult(output.read()[-2000:])
     return Cost(usage.ru_utime + usage.ru_stime, elapsed_s, usage.ru_maxrss / 1024)
+
+
+def peak_mb(pid: int) -> float:
+    (peak_kb,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
+    return int(peak_kb) / 1024
 
 
 def cpu_seconds(pids: Sequence[int]) -> dict[int, float]:

@@ -15,6 +15,8 @@ PAGES = 50
 SALES_PER_EVENT = 10
 # The whole shop's audit gives up after 300 seconds.
 RESPONSE_TIMEOUT_S = 400
+POLL = {"id": "sold", "question": "How many?", "options": ["1", "2"]}
+SCENE = {"challenge": "sell-twice", "protection": "raft", "payment_key": "stable"}
 
 
 @dataclass(frozen=True)
@@ -36,6 +38,7 @@ class Feature:
     repeats: int = 1
     clients: int = 1
     background: Callable[[LocalShop], AbstractContextManager[object]] = nullcontext
+    includes_start: bool = False
 
 
 def fill_large_event(storage: Storage, tickets: int, **settings: object) -> None:
@@ -113,6 +116,15 @@ def scrape_metrics(shop: LocalShop) -> None:
         raise NoResult("the metrics are not complete")
 
 
+def present(shop: LocalShop) -> None:
+    """Calls each of the presenter's write routes, except that of a round."""
+    call(shop.port, "/v1/lab", {"title": "Lab", "question": "How many?", "guesses": ["1", "2"]}, method="PUT")
+    call(shop.port, "/v1/poll", POLL, method="PUT")
+    call(shop.port, "/v1/scene", SCENE, method="PUT")
+    call(shop.port, "/v1/scene/actions", {"action": "step-first"})
+    call(shop.port, "/v1/stage", method="DELETE")
+
+
 @contextmanager
 def open_pages(shop: LocalShop) -> Iterator[None]:
     """Opens the pages' streams. Nothing reads them, because a round's messages fit into a socket's buffer."""
@@ -145,6 +157,13 @@ FEATURES = {
     ),
     "statements": Feature("the statements of 100 buyers", LARGE_EVENT, read_statements, repeats=3),
     "metrics": Feature("`/metrics`", LARGE_EVENT, scrape_metrics),
+    "start": Feature(
+        "a start and a first sale, which check the databases",
+        LARGE_EVENT,
+        lambda shop: sell(shop, "other"),
+        includes_start=True,
+    ),
+    "presenter": Feature("the presenter's lab, poll, scene, step and reset", LARGE_EVENT, present, repeats=5),
     "sale": Feature(
         "a sale, 32 at a time", LARGE_EVENT, lambda shop: sell(shop, "large"), repeats=250, clients=32
     ),
