@@ -65,7 +65,7 @@ export function loseReplies(shop, start, calls) {
   try {
     for (const [at, { route }] of calls.slice(0, CALLS_MAX).entries()) {
       const skip = calls.slice(0, at).filter((earlier) => earlier.route === route).length;
-      const { hasTicket, hasError, isDecided } = buyWithLoss(shop, start, { route, skip }, charges);
+      const { hasTicket, hasError, decidedAt } = buyWithLoss(shop, start, { route, skip }, charges);
       const after = awaitCharges(shop, charges + Number(hasTicket));
       // After the count, so that each of its charges has a call.
       const seen = readCalls();
@@ -77,7 +77,7 @@ export function loseReplies(shop, start, calls) {
         const name = oneLine(lost.name, 80);
         const hasPersisted = !hasError && seen.some((call) => call.request === lost.request && !call.isLost);
         note({ loss: { call: name, charges: after - charges, hasTicket, hasPersisted, retry } });
-        if (isOpen(seen, isDecided)) note({ lossDoubt: aboutOpenPayment(name) });
+        if (isOpen(seen, decidedAt)) note({ lossDoubt: aboutOpenPayment(name) });
         start.hasSecondCharge ||= after - charges > 1;
       } else if (!hasTicket || !isUsual) {
         // Otherwise the purchase only omitted a call of the first one, such as the request for an access
@@ -99,7 +99,7 @@ export function loseReplies(shop, start, calls) {
 function buyWithLoss(shop, start, target, chargesBefore) {
   /** @type {Call[]} */
   let seen = [];
-  let isDecided = false;
+  let decidedAt = -1;
   const answers = untilAccepted(
     start,
     newBuyer(TWICE + ++start.crowd, SEATS - start.buyers++),
@@ -108,14 +108,17 @@ function buyWithLoss(shop, start, target, chargesBefore) {
       const prepared = prepare(shop, buyer);
       /** @type {typeof prepared.read} */
       const read = (res, step) => {
-        const followsLoss = endLoss();
         const answer = prepared.read(res, step);
-        isDecided = followsLoss && !IS_QUEUED && answer.status !== 202 && !isLost(answer);
+        // The buyer's retry must get through. After a success, the shop may be paying in the background.
+        if (!isSuccess(answer)) endLoss();
+        const calls = readCalls();
+        const isFinal = !IS_QUEUED && answer.status !== 202 && !isLost(answer);
+        decidedAt = isFinal && calls.some((call) => call.isClosed) ? calls.length : -1;
         return answer;
       };
       const purchase = { ...prepared, read };
       const own = withRetries(send([purchase], 'lossy'), purchase, start.hasKeys);
-      seen = awaitReaction(shop, chargesBefore, isDecided);
+      seen = awaitReaction(shop, chargesBefore, decidedAt);
       return own;
     },
     // After a lost reply, a 402 may also mean that the shop gave up. Only the stub's reply shows a decline.
@@ -130,16 +133,17 @@ function buyWithLoss(shop, start, target, chargesBefore) {
     start.taken = stableCount(shop, TICKETS, expected, expected) - start.countBefore;
     if (start.taken > start.buyers) countSecondTickets(shop, start, start.buyers);
   } else if (answers.some(isSuccess)) start.taken++;
-  return { hasTicket: start.taken > takenBefore, hasError: !answers.every(isSuccess), isDecided };
+  return { hasTicket: start.taken > takenBefore, hasError: !answers.every(isSuccess), decidedAt };
 }
 
 /**
  * Whether the shop has yet to react to the lost reply, so that its reaction may come after the run.
  * @param {Call[]} calls
- * @param {boolean} isDecided whether it has given the buyer a final response since the loss
+ * @param {number} decidedAt the number of calls at its final response to the buyer, or -1 if none followed
+ *   the loss
  */
-function isOpen(calls, isDecided) {
-  return !isDecided && Boolean(calls.at(-1)?.isLost);
+function isOpen(calls, decidedAt) {
+  return calls.length !== decidedAt && Boolean(calls.at(-1)?.isLost);
 }
 
 /** @param {string} call */
@@ -153,9 +157,9 @@ function aboutOpenPayment(call) {
 /**
  * Returns the calls once the shop has retried the lost one, or has been silent for a while. A shop that pays
  * in the background may not even have made that call yet.
- * @param {Shop} shop @param {number} chargesBefore @param {boolean} isDecided
+ * @param {Shop} shop @param {number} chargesBefore @param {number} decidedAt
  */
-function awaitReaction(shop, chargesBefore, isDecided) {
+function awaitReaction(shop, chargesBefore, decidedAt) {
   let known = 0;
   let activeAt = Date.now();
   for (;;) {
@@ -171,7 +175,7 @@ function awaitReaction(shop, chargesBefore, isDecided) {
     const isPaying =
       at < 0 && calls.every((call) => call.isSuccess) && readCount(shop, CHARGES) <= chargesBefore;
     const silenceS = (Date.now() - activeAt) / 1000;
-    if (silenceS >= (isPaying || isOpen(calls, isDecided) ? LONG_WAIT_S : COUNT_WAIT_S)) return calls;
+    if (silenceS >= (isPaying || isOpen(calls, decidedAt) ? LONG_WAIT_S : COUNT_WAIT_S)) return calls;
     // Losing each repeat of a shop that backs off would take minutes.
     if (silenceS >= COUNT_WAIT_S) endLoss();
     sleep(0.05);

@@ -13,6 +13,7 @@ import { PAYMENT_PROXY_CONTROL_URL as URL } from './settings.js';
  * @property {number | null} status
  * @property {boolean} isSuccess
  * @property {boolean} isLost whether the proxy dropped the reply
+ * @property {boolean} isClosed whether it has also closed the connection, so that the shop can know that
  * @typedef {{route: string, skip: number}} Target the successful call with this route after `skip` others
  */
 
@@ -26,9 +27,9 @@ export function readCalls() {
   return JSON.parse(control('GET'));
 }
 
-/** If the shop has already noticed a lost reply, the proxy loses no more repeats, and this returns true. */
+/** If the shop has already noticed a lost reply, the proxy loses no more repeats. */
 export function endLoss() {
-  return control('POST') === 'true';
+  control('POST');
 }
 
 /** @param {string} method @param {string | null} body */

@@ -24,7 +24,10 @@ const STUB_IGNORES_KEYS: &str = "The stub ignores idempotency keys";
 async fn race(spec: Spec, flags: &str) -> (i32, String) {
     let shop = Shop::start(spec).await;
     // Only a shop that works after its response needs the default wait.
-    let is_late = matches!(spec.flow, Flow::CaptureAfterResponse | Flow::ChargeAfterResponse);
+    let is_late = matches!(
+        spec.flow,
+        Flow::CaptureAfterResponse | Flow::CaptureBesideResponse | Flow::ChargeAfterResponse
+    );
     let wait = if is_late { "" } else { " --count-wait 0" };
     let flags = flags.replace("SHOP", &shop.origin);
     let args = format!("race {} {}{wait}{flags}", shop.flags(), shop.proxy_flag());
@@ -155,9 +158,12 @@ async fn a_generated_shop_that_loses_replies_gets_a_true_verdict() {
 async fn calls_after_the_response_lose_their_replies_too() {
     let queue = |handling| Spec { flow: Flow::ChargeAfterResponse, ..with(handling) };
     let captures = |handling| Spec { flow: Flow::CaptureAfterResponse, ..with(handling) };
+    let late = |handling| Spec { flow: Flow::CaptureBesideResponse, ..with(handling) };
     assert_cases(&[
         (captures(Handling::Resumes), "", exit::OK, "/capture)"),
         (captures(Handling::FreshKey), "", exit::VIOLATION, "/capture was lost"),
+        (late(Handling::Resumes), "", exit::OK, "/capture)"),
+        (late(Handling::FreshKey), "", exit::VIOLATION, "/capture was lost"),
         (queue(Handling::Resumes), COUNT, exit::OK, PASSED),
         (queue(Handling::FreshKey), COUNT, exit::VIOLATION, ANOTHER_KEY),
         (queue(Handling::GivesUp(402)), COUNT, exit::VIOLATION, GAVE_UP),

@@ -21,6 +21,8 @@ pub(super) enum Flow {
     /// It captures an authorization, whose id is in the path.
     AuthorizeAndCapture,
     CaptureAfterResponse,
+    /// It starts the capture in the background, and responds only after its first reply was lost.
+    CaptureBesideResponse,
     /// It responds with 202, and then charges.
     ChargeAfterResponse,
     /// Four calls come before the charge.
@@ -201,7 +203,10 @@ impl Shop {
         for path in preparations {
             self.call(path, order, None).await?;
         }
-        if !matches!(self.spec.flow, Flow::AuthorizeAndCapture | Flow::CaptureAfterResponse) {
+        if !matches!(
+            self.spec.flow,
+            Flow::AuthorizeAndCapture | Flow::CaptureAfterResponse | Flow::CaptureBesideResponse
+        ) {
             return Some(self.call("charges", order, self.key("charge", order)).await?.0 == 200);
         }
 
@@ -226,6 +231,10 @@ impl Shop {
                     tokio::time::sleep(backoff).await;
                 }
             });
+            if self.spec.flow == Flow::CaptureBesideResponse {
+                // The proxy closes each connection after 100 ms, so the library is still repeating its call.
+                tokio::time::sleep(Duration::from_millis(150)).await;
+            }
         }
         Some(true)
     }

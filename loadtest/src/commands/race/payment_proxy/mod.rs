@@ -86,7 +86,7 @@ impl PaymentProxy {
         };
         let handlers = axum::routing::put(start_record)
             .get(async move || Json(reader.record().lock().calls.clone()))
-            .post(async move || Json(notifier.record().lock().end_loss()));
+            .post(async move || notifier.record().lock().end_loss());
         let control = ScriptServer::start(handlers).await?;
 
         let mut task = JoinSet::new();
@@ -139,12 +139,11 @@ impl Forwarder {
         });
 
         // 3. Deliver the reply, or lose it.
-        let delivery = call.map_or(Delivery::Deliver, |call| record.lock().add_reply(call, &reply));
-        if delivery == Delivery::Deliver {
+        let Some(call) = call.filter(|&call| record.lock().add_reply(call, &reply) == Delivery::Lose) else {
             return Ok(reply.map(Body::from));
-        }
+        };
         sleep(CLOSE_DELAY).await;
-        record.lock().connection_closed();
+        record.lock().connection_closed(call);
         bail!("the reply is lost")
     }
 

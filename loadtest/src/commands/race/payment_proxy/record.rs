@@ -18,8 +18,6 @@ const CALLS_MAX: usize = 100;
 pub(super) struct Record {
     pub(super) calls: Vec<Call>,
     loss: Loss,
-    /// Whether the shop can know that a reply is lost.
-    has_closed: bool,
     /// Has a random key, so that the hashes reveal nothing about the requests.
     hasher: RandomState,
 }
@@ -45,6 +43,7 @@ pub(super) struct Call {
     status: Option<u16>,
     is_success: bool,
     is_lost: bool,
+    is_closed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -91,6 +90,7 @@ impl Record {
             status: None,
             is_success: false,
             is_lost: false,
+            is_closed: false,
         });
         Some(self.calls.len() - 1)
     }
@@ -119,16 +119,15 @@ impl Record {
         Delivery::Lose
     }
 
-    pub(super) fn connection_closed(&mut self) {
-        self.has_closed = true;
+    pub(super) fn connection_closed(&mut self, index: usize) {
+        self.calls[index].is_closed = true;
     }
 
-    /// Delivers all further replies, if the shop has already noticed a lost one. Returns whether it has.
-    pub(super) fn end_loss(&mut self) -> bool {
-        if self.has_closed {
+    /// Delivers all further replies, if the shop has already noticed a lost one.
+    pub(super) fn end_loss(&mut self) {
+        if self.calls.iter().any(|call| call.is_closed) {
             self.loss = Loss::None;
         }
-        self.has_closed
     }
 
     fn hash(&self, value: impl Hash) -> String {
@@ -164,7 +163,7 @@ mod tests {
             let call = record.add_call(&request.into_parts().0, &body.to_owned().into()).expect("room");
             let reply = Response::builder().status(*status.first().unwrap_or(&"200")).body(Bytes::new());
             if record.add_reply(call, &reply.expect("a reply")) == Delivery::Lose {
-                record.connection_closed();
+                record.connection_closed(call);
                 lost.push(position);
             }
         }
@@ -191,7 +190,7 @@ mod tests {
     fn a_response_before_the_connection_closes_is_no_reaction_to_the_loss() {
         let loss = Loss::Repeats { request: String::new(), left: 5 };
         let mut record = Record { loss, ..Record::default() };
-        assert!(!record.end_loss());
+        record.end_loss();
         assert!(matches!(record.loss, Loss::Repeats { .. }));
     }
 }
