@@ -85,13 +85,16 @@ struct TemporaryShop {
 struct Databases {
     /// The URL of each one.
     urls: Vec<String>,
+    /// Whether the shop became ready, and has therefore created them all.
+    all_exist: bool,
 }
 
 impl Drop for Databases {
     fn drop(&mut self) {
         if !self.urls.is_empty() {
             let urls: String = self.urls.iter().map(|url| format!("\n  {}", without_password(url))).collect();
-            errln!("these databases were kept, so that you can inspect them:{urls}");
+            let state = if self.all_exist { "were kept, so that you can inspect them" } else { "may remain" };
+            errln!("these databases {state}:{urls}");
         }
     }
 }
@@ -173,7 +176,7 @@ impl Target {
             tether.spawn(&mut command).with_context(|| format!("cannot start {}", program.display()))?;
 
         // After Ctrl-C, this names the databases that the shop may have created by then.
-        let databases = Databases { urls };
+        let mut databases = Databases { urls, all_exist: false };
         // The shop prints `ready URL` once it can serve purchases.
         let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
         let url = loop {
@@ -188,6 +191,7 @@ impl Target {
             }
         };
 
+        databases.all_exist = true;
         let temporary = TemporaryShop { process, _tether: tether, _data_dir: data_dir, databases };
         Self::connect(args, &url, name, Some(temporary))
     }

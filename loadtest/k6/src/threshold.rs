@@ -161,7 +161,9 @@ impl Threshold {
         let has_samples = series.samples > 0;
         // 0 of 0 is not a rate, so k6 lets it pass. Other empty metrics count as 0.
         let is_met = self.operator.holds(value, self.limit) || (metric.kind == Kind::Rate && !has_samples);
-        let is_measured = has_samples || (metric.kind == Kind::Counter && self.metric < BUILT_IN.len());
+        // With tags, a count of 0 may only mean that one is misspelled.
+        let is_own_counter = metric.kind == Kind::Counter && self.metric < BUILT_IN.len() && self.series == 0;
+        let is_measured = has_samples || is_own_counter;
         let series = series.name.clone();
         Verdict {
             threshold: self,

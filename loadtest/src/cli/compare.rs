@@ -243,7 +243,7 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_MAX_P99_MS", value_parser = parse::milliseconds, value_name = "TIME")]
     pub max_p99_ms: Option<f64>,
 
-    /// For CI: exit with 2 if an experiment or a strategy is untested
+    /// For CI: exit with 2 if an experiment or a safe strategy is untested
     // Not `LOADTEST_STRICT`, which people set for `sale`.
     #[arg(long, env = "LOADTEST_COMPARE_STRICT", value_parser = clap::builder::FalseyValueParser::new())]
     pub strict: bool,

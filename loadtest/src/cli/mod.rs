@@ -34,7 +34,7 @@ Exit status:
      overselling with an unsafe strategy such as `none`
   1  an invariant was violated, although the strategy guarantees it
   2  evidence is missing (`unknown`), a named strategy could not run, a
-     threshold was not tested, or nothing was. With --strict, anything untested
+     threshold was not tested, or nothing was. With --strict, `untested`
   3  a usage or environment error, or an interrupted run
   4  a threshold was missed
 `race` and `run` list their own statuses. `throughput` checks no invariants.";

@@ -45,16 +45,17 @@ impl Costs {
             Some(rate) => format!("{} a second", plural(rate, "buyer")),
             None => plural(load.users_max, "user"),
         };
+        let want = if schedule.rate.map_or(load.users_max, u64::from) == 1 { "wants" } else { "want" };
         let seats = plural(plan.events * plan.capacity, "seat");
         let events = if plan.events > 1 { format!(" in {} events", plan.events) } else { String::new() };
         let rounds = if *was_stopped { String::new() } else { format!(" {}.", plural(rounds, "round")) };
-        let caption = format!("{buyers} want {} of {seats}{events}, on {shop}.{rounds}", load.carts);
+        let caption = format!("{buyers} {want} {} of {seats}{events}, on {shop}.{rounds}", load.carts);
 
         let mut why = Vec::new();
         if caveats.lateness.is_none() && !was_stopped {
             why.extend(self.compare_medians());
         }
-        let all_rounds = self.strategies.iter().flat_map(|cost| &cost.rounds);
+        let all_rounds = self.strategies.iter().flat_map(Cost::whole_rounds);
         if all_rounds.clone().next().is_some() {
             why.push(format!(
                 "The times are medians over the rounds, for the {} who came before demand passed the seats.",
@@ -158,6 +159,7 @@ mod tests {
             double_charged: Some(0),
             sold_but_offered: 0,
             timed_buyers: 800,
+            is_cut_short: false,
             ticket_ms: Some(Percentiles::of([ms])),
         };
         let side = SideReport { verdict: Verdict::Pass, ..empty_side(strategy, "") };
@@ -240,6 +242,13 @@ mod tests {
             let text = costs.text(&crate::explain::conclusion::Conclusion::incomplete(None, ""));
             assert!(text.contains(&format!("{name} (range)")), "{text}");
         }
+    }
+
+    #[test]
+    fn a_round_that_was_cut_short_is_not_timed() {
+        let mut rounds = cost(Strategy::Raft, [5.0, 1.0].into_iter()).rounds;
+        rounds[1].is_cut_short = true;
+        assert_eq!(Cost::new(&empty_side(Strategy::Raft, ""), rounds).ticket_ms.unwrap().p50, 5.0);
     }
 
     #[test]

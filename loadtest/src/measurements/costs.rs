@@ -40,13 +40,16 @@ pub(crate) struct RoundCost {
     /// The buyers who arrived before demand passed their event's seats. Only their tickets are timed, because
     /// an unprotected shop sells more afterwards.
     pub(crate) timed_buyers: usize,
+    /// Whether Ctrl-C ended the round. Its times are then left out of the table.
+    #[serde(default)]
+    pub(crate) is_cut_short: bool,
     pub(crate) ticket_ms: Option<Percentiles>,
 }
 
 impl Costs {
     /// Returns the name of the highest percentile that the rounds can show, and how to read it.
     pub(crate) fn tail(&self) -> (&'static str, fn(Percentiles) -> f64) {
-        let mut rounds = self.strategies.iter().flat_map(|cost| &cost.rounds);
+        let mut rounds = self.strategies.iter().flat_map(Cost::whole_rounds);
         if rounds.any(|round| round.timed_buyers < P99_SAMPLES_MIN) {
             ("max", |ms| ms.max)
         } else {
@@ -56,7 +59,11 @@ impl Costs {
 }
 
 impl RoundCost {
-    pub(crate) fn of(Evidence { plan, burst, .. }: &Evidence, tickets: &TicketStats) -> Self {
+    pub(crate) fn of(
+        Evidence { plan, burst, .. }: &Evidence,
+        tickets: &TicketStats,
+        is_cut_short: bool,
+    ) -> Self {
         let mut demand = vec![0_u64; plan.events as usize];
         let mut timed_buyers = 0;
         let mut latencies_ms = Vec::new();
@@ -73,13 +80,14 @@ impl RoundCost {
 
         let TicketStats { oversold, double_charged, sold_but_offered, .. } = *tickets;
         let ticket_ms = (!latencies_ms.is_empty()).then(|| Percentiles::of(latencies_ms));
-        Self { oversold, double_charged, sold_but_offered, timed_buyers, ticket_ms }
+        Self { oversold, double_charged, sold_but_offered, timed_buyers, is_cut_short, ticket_ms }
     }
 }
 
 impl Cost {
     pub(crate) fn new(side: &SideReport, rounds: Vec<RoundCost>) -> Self {
-        let times: Option<Vec<_>> = rounds.iter().map(|round| round.ticket_ms).collect();
+        let times: Option<Vec<_>> =
+            rounds.iter().filter(|round| !round.is_cut_short).map(|round| round.ticket_ms).collect();
         let ticket_ms = times.filter(|times| !times.is_empty()).map(|times| {
             let median_of = |field: fn(&Percentiles) -> f64| median(times.iter().map(field));
             Percentiles {
@@ -92,9 +100,13 @@ impl Cost {
         Self { strategy: side.name, verdict: side.verdict, unserved: side.unserved(), ticket_ms, rounds }
     }
 
+    pub(crate) fn whole_rounds(&self) -> impl Iterator<Item = &RoundCost> + Clone {
+        self.rounds.iter().filter(|round| !round.is_cut_short)
+    }
+
     /// Returns each round's percentiles.
     pub(crate) fn times(&self) -> impl Iterator<Item = Percentiles> + Clone {
-        self.rounds.iter().filter_map(|round| round.ticket_ms)
+        self.whole_rounds().filter_map(|round| round.ticket_ms)
     }
 
     /// Whether the two medians differ by more than the rounds' noise, given this many `comparisons`.

@@ -66,12 +66,12 @@ async fn a_run_that_is_cut_short_gives_status_3() {
         format!("{sale} --no-autostart --telnet-host 127.0.0.1 --telnet-port {}", testkit::free_ports(1)[0]);
 
     tokio::join!(
-        // After Ctrl-C, a running sale still does its audit, and so has its own error message.
+        // A running sale still does its audit after Ctrl-C, and the comparison has finished a round.
         check(sale, "INT", "the run was stopped early"),
         check(sale, "TERM", "interrupted"),
         check(&sale_before_its_first_buyer, "INT", "interrupted"),
-        check(compare, "INT", "interrupted"),
-        check(compare, "TERM", "interrupted"),
+        check(compare, "INT", "the run was stopped early"),
+        check(compare, "TERM", "the run was stopped early"),
     );
 }
 

@@ -18,13 +18,12 @@ use service_kit::Machine;
 
 use self::progress_meter::ProgressMeter;
 use self::rounds::Rounds;
-#[cfg(test)]
 pub(crate) use self::rounds::judge_experiment;
 use super::load_test::LoadTest;
 use super::results::{Figures, Results};
 use super::signals::Signals;
 use crate::cli::CompareArgs;
-use crate::experiment::Experiment;
+use crate::experiment::{Experiment, Method};
 use crate::explain::comparison::suggestion::cost_command;
 use crate::measurements::comparison::Comparison;
 use crate::measurements::conditions::Conditions;
@@ -65,13 +64,15 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
 async fn send<'a>(test: &mut LoadTest, args: &'a CompareArgs) -> anyhow::Result<Results<'a>> {
     let mut experiments = Vec::new();
     let mut timelines = Vec::new();
+    let mut sides = Vec::new();
     let conditions = test.send(async |venue| {
         let shop = &venue.open(&args.shop).await?;
         let rounds_of =
             |&it| round_plans::sides(it, args).len() as u64 * u64::from(round_plans::rounds(it, args));
         let meter = &ProgressMeter::new(args.experiments.iter().map(rounds_of).sum());
         for &experiment in &args.experiments {
-            let (report, first_round_timelines) = Rounds { experiment, args, shop, meter }.run().await?;
+            let (report, first_round_timelines) =
+                Rounds { experiment, args, shop, meter }.run(&mut sides).await?;
             if args.details || !kit_output::stdout().is_terminal() {
                 let speeds = if experiment == Experiment::LastTickets { &report.sides[..] } else { &[] };
                 let cost_note = report::cost_note(speeds, &cost_command(args));
@@ -85,6 +86,14 @@ async fn send<'a>(test: &mut LoadTest, args: &'a CompareArgs) -> anyhow::Result<
         Ok(())
     });
     let conditions = conditions.await?;
+
+    // After a signal, the finished bursts of the current experiment count too.
+    if let Some(&current) = args.experiments.get(experiments.len())
+        && current.method() == Method::Burst
+        && sides.iter().any(|side| !side.rounds.is_empty())
+    {
+        experiments.push(judge_experiment(current, args, sides.into_iter().map(Into::into).collect(), None));
+    }
     Ok(results(args, conditions, experiments, timelines))
 }
 

@@ -34,14 +34,24 @@ pub(super) struct Side {
     pub(super) unavailable: Option<String>,
 }
 
+impl From<Side> for judge::Side {
+    fn from(Side { setting, plan, rounds, unavailable }: Side) -> Self {
+        Self { setting, strategy: plan.strategy, rounds, unavailable }
+    }
+}
+
 impl Rounds<'_> {
-    /// Runs all rounds. Returns the report and, for burst experiments, each side's first-round timeline.
-    pub(super) async fn run(&self) -> anyhow::Result<(ExperimentReport, Vec<Timeline>)> {
+    /// Runs all rounds. Returns the report and, for burst experiments, each side's first-round timeline. If
+    /// this is cancelled, `sides` has the finished rounds.
+    pub(super) async fn run(
+        &self,
+        sides: &mut Vec<Side>,
+    ) -> anyhow::Result<(ExperimentReport, Vec<Timeline>)> {
         let Self { experiment, args, .. } = *self;
         self.meter.start_experiment(experiment.title());
 
         let side = |(setting, plan)| Side { setting, plan, rounds: Vec::new(), unavailable: None };
-        let mut sides: Vec<_> = round_plans::sides(experiment, args).into_iter().map(side).collect();
+        sides.extend(round_plans::sides(experiment, args).into_iter().map(side));
         if sides.iter().any(|side| side.plan.fault.is_some()) && self.shop.ignores_faults().await {
             let reason = "this shop does not allow faults, and the round needs one";
             for side in sides.iter_mut() {
@@ -57,20 +67,13 @@ impl Rounds<'_> {
                 failover = self.partition_leader(&mut sides[0]).await?;
                 self.hold_lock_across_election(&mut sides[1]).await?;
             }
-            Method::Pause => self.pause_holders(&mut sides).await?,
-            Method::Arrivals => traffic = self.send_traffic(&mut sides).await?,
-            Method::Burst => timelines = self.send_bursts(&mut sides).await?,
+            Method::Pause => self.pause_holders(sides).await?,
+            Method::Arrivals => traffic = self.send_traffic(sides).await?,
+            Method::Burst => timelines = self.send_bursts(sides).await?,
         }
 
-        let sides = sides.into_iter().map(|Side { setting, plan, rounds, unavailable }| judge::Side {
-            setting,
-            strategy: plan.strategy,
-            rounds,
-            unavailable,
-        });
-        let report =
-            ExperimentReport { failover, ..judge_experiment(experiment, args, sides.collect(), traffic) };
-        Ok((report, timelines))
+        let report = judge_experiment(experiment, args, sides.drain(..).map(Into::into).collect(), traffic);
+        Ok((ExperimentReport { failover, ..report }, timelines))
     }
 
     /// Runs `--rounds` bursts for each side. Returns the timelines of the first round.

@@ -46,7 +46,12 @@ pub(super) async fn send<'a>(test: &mut LoadTest, sale: Sale<'a>) -> anyhow::Res
                 if contender.side.unavailable.is_none() && !venue.conditions.was_stopped {
                     errln!("round {round}/{} {}", settings.rounds, contender.side.setting);
                     let plan = new_plan(settings, contender.side.strategy, round);
-                    contender.add(sell(venue, &shop, &config, settings, &plan).await?);
+                    match sell(venue, &shop, &config, settings, &plan).await {
+                        Ok(round) => contender.add(round, venue.conditions.was_stopped),
+                        Err(error) => {
+                            contender.side.unavailable = Some(ShopError::into_skip_reason(error.downcast()?)?)
+                        }
+                    }
                 }
             }
         }
@@ -86,14 +91,17 @@ impl Contender {
         Ok(Self { side: Side::new(plan.strategy, unavailable), costs: Vec::new(), thresholds: Vec::new() })
     }
 
-    fn add(&mut self, round: super::Round) {
-        self.costs.push(RoundCost::of(&round.evidence, &round.tickets));
+    fn add(&mut self, round: super::Round, is_cut_short: bool) {
+        self.costs.push(RoundCost::of(&round.evidence, &round.tickets, is_cut_short));
         self.side.rounds.push(round.report);
 
         let severity = |threshold: &Threshold| {
-            (threshold.reading == Reading::Missed, threshold.reading != Reading::Met, threshold.value)
+            let is_missed = threshold.reading == Reading::Missed;
+            (is_missed && threshold.is_final, is_missed, threshold.reading != Reading::Met, threshold.value)
         };
-        for (index, threshold) in round.thresholds.into_iter().enumerate() {
+        for (index, mut threshold) in round.thresholds.into_iter().enumerate() {
+            // A limit applies to each round, so later ones cannot make up for a miss.
+            threshold.is_final |= threshold.reading == Reading::Missed && !is_cut_short;
             match self.thresholds.get_mut(index) {
                 Some(worst) if severity(&threshold) > severity(worst) => *worst = threshold,
                 Some(_) => {}

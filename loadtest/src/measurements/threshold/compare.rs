@@ -59,7 +59,7 @@ pub(crate) fn of_experiments(args: &CompareArgs, experiments: &[ExperimentReport
     };
     let threshold = |suffix: &str, reading, observed, value| {
         let rule = format!("p99 <= {max_ms} ms{suffix}");
-        Threshold { rule, metric: Metric::Other, reading, observed, value, is_final: true }
+        Threshold { rule, metric: Metric::Other, reading, observed, value, is_final: false }
     };
 
     let mut thresholds = Vec::new();

@@ -152,7 +152,13 @@ async fn a_run_that_is_interrupted_or_killed_leaves_no_green_report() {
         let status = testkit::end_of(process, Some(signal)).await.status.code();
 
         assert_eq!(status, (signal != "KILL").then_some(expected_status), "{args}, {signal}");
-        assert_eq!(consistent_result(dir.path(), names).result(), ("incomplete", status), "{args}, {signal}");
+        for name in names {
+            assert_eq!(
+                ReportedResult::read(dir.path(), name).result(),
+                ("incomplete", status),
+                "{args}, {signal}"
+            );
+        }
     })
     .await;
 }

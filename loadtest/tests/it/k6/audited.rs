@@ -165,12 +165,16 @@ async fn a_clean_audit_is_no_pass_without_overlap_safe_keys_and_all_purchases() 
 
 #[tokio::test]
 async fn a_counter_of_the_runner_is_evidence_at_0_but_one_of_the_script_is_not() {
-    let cases = [("dropped_iterations", "met", exit::OK), ("unused", "untested", exit::UNKNOWN)];
+    let cases = [
+        ("dropped_iterations", "met", exit::OK),
+        ("unused", "untested", exit::UNKNOWN),
+        ("http_reqs{name:typo}", "untested", exit::UNKNOWN),
+    ];
     for_each_concurrent(cases, async |(metric, cell, expected_status)| {
         let toy = ToyShop::start(None).await;
         let body = format!(
             "import {{ Counter as Own }} from 'k6/metrics'; new Own('unused');
-            options.thresholds = {{ {metric}: ['count==0'] }};
+            options.thresholds = {{ '{metric}': ['count==0'] }};
             export const setup = () => {{ create('round', 5); }}; export default () => buy(['round']);"
         );
         let (status, output) = compare(&toy.base(), "raft", &body).await;

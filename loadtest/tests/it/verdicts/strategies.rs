@@ -13,6 +13,7 @@ use tokio::process::Command;
 use tokio::sync::watch;
 
 use crate::proxy::forward;
+use crate::toy::{Defect, ToyShop};
 use crate::{
     closed_port, command, exit, for_each_concurrent, has_phrase, has_row, real_shop, run, spawn_server,
 };
@@ -33,7 +34,7 @@ const BUYERS: &str = "import http from 'k6/http';
     const post = (path, body) => http.post(__ENV.BASE_URL + path, JSON.stringify(body),
       { headers: { 'Content-Type': 'application/json', 'Idempotency-Key': crypto.randomUUID() } });
     export const setup = () => post('/v1/events',
-      { name: `For ${__ENV.STRATEGY} buyers`, capacity: +__ENV.SEATS, price: { amount_minor: 1, currency: 'EUR' } }).json('id');
+      { id: crypto.randomUUID(), name: `For ${__ENV.STRATEGY} buyers`, capacity: +__ENV.SEATS, price: { amount_minor: 1, currency: 'EUR' } }).json('id');
     export default (event_id) => {
       post('/v1/purchases', { buyer: `b-${__VU}`, items: [{ event_id, quantity: 1 }], card: 'card_ok' });
     };";
@@ -137,7 +138,9 @@ async fn ctrl_c_between_rounds_keeps_the_finished_ones() {
             2,
             Some("atomic"),
         ),
+        (COMPARE, "--strategies atomic --rounds 3", 3, Some("atomic")),
         (SCRIPT, "--strategies atomic --rounds 2", 2, Some("pass atomic 2 2 0")),
+        (SCRIPT, "--strategies atomic,raft", 2, Some("pass atomic 2 2 0")),
         // Its warm-up has the first probe.
         (SALE, "--strategies atomic --rounds 3", 4, Some("atomic 0")),
         (COMPARE, "--strategies atomic", 1, None),
@@ -171,6 +174,41 @@ async fn ctrl_c_between_rounds_keeps_the_finished_ones() {
             Some(())
         })
         .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_threshold_that_a_finished_round_missed_still_fails_after_ctrl_c() {
+    let toy = ToyShop::start(None).await;
+    let (url, mut probes) = proxy(&toy.base(), "", 3).await;
+    let dir = tempfile::tempdir().unwrap();
+    let flags = format!("--strategies raft --threshold ticket_p50<0.001 --target {url}");
+    let process =
+        start(SALE, &flags, dir.path()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    probes.wait_for(|count| *count == 3).await.unwrap();
+    assert_eq!(testkit::end_of(process, Some("INT")).await.status.code(), Some(exit::THRESHOLD_MISSED));
+}
+
+#[tokio::test]
+async fn a_strategy_whose_server_goes_away_keeps_its_rounds() {
+    // (entry, its probes before the second round)
+    for_each_concurrent([(COMPARE, 1), (SCRIPT, 1), (SALE, 2)], async |(entry, probes_before)| {
+        let (working, broken) =
+            (ToyShop::start(None).await, ToyShop::start(Some(Defect::HasNoSuchStrategy)).await);
+        let (working_url, probes) = proxy(&working.base(), "", usize::MAX).await;
+        let broken_url = broken.base();
+        let url = spawn_server(axum::Router::new().fallback(async move |request: Request| {
+            let is_gone = *probes.borrow() > probes_before && request.uri() == "/v1/purchases";
+            forward(testkit::http_client(), if is_gone { broken_url } else { working_url }, request).await
+        }))
+        .await;
+
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = start(entry, &format!("--strategies raft --rounds 2 --target {url}"), dir.path());
+        let (status, output) = run(&mut command).await;
+        assert_eq!(status, Some(exit::UNKNOWN));
+        assert!(output.contains("Result: ") && output.contains("strategy-unavailable"));
     })
     .await;
 }

@@ -54,22 +54,18 @@ pub(super) async fn send<'a>(
     args: &'a CompareArgs,
     script: &Path,
 ) -> anyhow::Result<Results<'a>> {
-    let mut runs = Vec::new();
+    let mut rounds = Vec::new();
     let conditions = test.send(async |venue| {
         let mut strategies = args.strategies.clone();
         for round in 1..=args.rounds {
-            let mut results = (Vec::new(), Vec::new());
+            let results = rounds.push_mut(Vec::new());
             for &strategy in &strategies {
                 errln!("round {round}/{} {strategy}", args.rounds);
-                let (side, observed) =
-                    run_and_audit(args, &venue.open(&args.shop).await?, script, strategy).await?;
+                let shop = venue.open(&args.shop).await?;
+                let (side, _) = results.push_mut(run_and_audit(args, &shop, script, strategy).await?);
                 venue.probe().await;
                 venue.close(side.rounds.first().map_or(Verdict::Skipped, |round| round.verdict)).await;
-                results.extend([(side, observed)]);
             }
-            let (sides, observed) = results;
-            runs.extend(judge::sides(sides, Some(Control::ANY_DAMAGE)).into_iter().zip(observed));
-
             // Each round starts with a different strategy.
             strategies.rotate_left(1);
         }
@@ -77,6 +73,11 @@ pub(super) async fn send<'a>(
     });
     let conditions = conditions.await?;
 
+    let mut runs = Vec::new();
+    for results in rounds {
+        let (sides, observed): (_, Vec<_>) = results.into_iter().unzip();
+        runs.extend(judge::sides(sides, Some(Control::ANY_DAMAGE)).into_iter().zip(observed));
+    }
     runs.sort_by_key(|(side, _)| args.strategies.iter().position(|&strategy| strategy == side.name));
     let runs = runs.into_iter().map(|(side, Observed { events, thresholds, failure })| {
         let part = Part::of_strategy(side.clone(), thresholds, args.given.named_strategies);
