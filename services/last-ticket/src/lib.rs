@@ -125,10 +125,7 @@ impl Shop {
             if let Err(stop_error) = services_result {
                 tracing::warn!(error = format!("{stop_error:#}"), "cannot stop after a failed start");
             }
-            Err(match service_kit::Machine::overload() {
-                Some(overload) => anyhow::anyhow!("{error:#}\n{overload}"),
-                None => error,
-            })
+            Err(error)
         })
     }
 
@@ -175,7 +172,7 @@ impl Shop {
             let mut ready = std::pin::pin!(self.wait_until_ready(nodes));
             loop {
                 match tokio::time::timeout(SERVICE_CHECK_TIMEOUT, &mut ready).await {
-                    Ok(result) => return result,
+                    Ok(result) => return result.map_err(mention_overload),
                     Err(_) => self.check_databases_match().await?,
                 }
             }
@@ -304,6 +301,14 @@ async fn wait_patiently(url: &str) -> anyhow::Result<()> {
     let overload = service_kit::Machine::overload().ok_or(error)?;
     tracing::warn!("{overload}; waiting up to {} s more", BUSY_READY_TIMEOUT.as_secs());
     service_kit::ready::wait(url, BUSY_READY_TIMEOUT).await
+}
+
+/// Extends the error of a wait that timed out, if the machine is too busy.
+fn mention_overload(error: anyhow::Error) -> anyhow::Error {
+    match service_kit::Machine::overload() {
+        Some(overload) => anyhow::anyhow!("{error:#}\n{overload}"),
+        None => error,
+    }
 }
 
 /// Returns a token that is cancelled `delay` after `first`.
