@@ -1,5 +1,5 @@
-//! Regression seeds that once found a bug. A code change can make a seed miss its bug, so each fix also has
-//! its own test.
+//! Regression seeds, each of which reaches a rare case. A code change can make a seed miss its case, so each
+//! rule also has its own test.
 
 use lock_sim::{Plan, run};
 
@@ -15,8 +15,8 @@ fn assert_no_violations(seed: u64, nodes: u64) {
     );
 }
 
-/// Two concurrent membership changes, one of which removed the leader, made openraft panic. Changes are now
-/// serialized.
+/// The cluster makes one membership change at a time, because openraft can panic if two overlap and one of
+/// them removes the leader.
 #[thorough::only]
 #[test]
 fn membership_changes_are_serialized() {
@@ -25,8 +25,8 @@ fn membership_changes_are_serialized() {
     }
 }
 
-/// The leader crashed during a membership change. Its successor was a learner, and rejected the request to
-/// undo the change. A learner that is the leader now accepts changes like any other.
+/// A learner can become the leader after a crash during a membership change. It must accept membership
+/// changes like any other leader, or the interrupted change cannot be undone.
 #[thorough::only]
 #[test]
 fn a_learner_that_leads_can_be_made_a_voter() {
