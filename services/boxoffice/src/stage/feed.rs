@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 
 use crate::stage::state::Stage;
 
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What the pages have already received, so that only changes are sent.
 #[derive(Default)]

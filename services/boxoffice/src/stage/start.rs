@@ -7,7 +7,7 @@ use service_kit::{Running, repeat};
 
 use super::feed;
 use super::state::Stage;
-use super::workers::{page_faults, room, sales};
+use super::workers::page_faults;
 
 /// How long the shutdown waits for a round of simulated buyers to end.
 const ROUND_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
@@ -18,10 +18,10 @@ impl Stage {
     pub(crate) fn start_workers(self, front_door: Running) -> Running {
         let feed = tokio::spawn(feed::run(self.clone()));
         let scenes = tokio::spawn(self.clone().run_scenes());
-        let sales = tokio::spawn(self.clone().complete_room_sales());
+        let room = tokio::spawn(self.clone().follow_room());
         let faults = tokio::spawn(self.clone().disarm_abandoned_faults());
         let drain_rounds = async move { self.rounds.tasks.drain(ROUND_DRAIN_TIMEOUT).await };
-        front_door.also(feed).also(scenes).also(sales).also(faults).finally(drain_rounds)
+        front_door.also(feed).also(scenes).also(room).also(faults).finally(drain_rounds)
     }
 
     /// Drives the purchases that the presenter runs step by step.
@@ -29,19 +29,16 @@ impl Stage {
         self.scenes.run(&self.app, &self.pages).await;
     }
 
-    /// Adds the room's missing sales while a page is open, until the front door stops.
-    async fn complete_room_sales(self) {
-        let complete = async || {
-            if self.feed.receiver_count() > 0
-                && let Ok(view) = self.room.view(&self.app, &self.cleared_at).await
-                && let Some(event) = view.event
-                && event.sold <= room::TICKETS_MAX
-            {
-                sales::add_missing(&self.app, &self.sales, &event.id, event.sold).await;
+    /// Reads the room while a page is open, so that the page gets its missing sales even if no phone asks.
+    async fn follow_room(self) {
+        let read = async || {
+            if self.feed.receiver_count() > 0 {
+                // The next interval retries after a failure.
+                _ = self.room.view(&self.cleared_at).await;
             }
             Ok::<_, Infallible>(())
         };
-        repeat(ROOM_INTERVAL, self.app.shutdown.clone(), complete).await;
+        repeat(ROOM_INTERVAL, self.app.shutdown.clone(), read).await;
     }
 
     /// Removes the faults that were injected from a browser tab which has since been closed.

@@ -72,7 +72,7 @@ impl Stage {
         let sales = Sales::default();
         Self(Arc::new(Inner {
             rounds: Rounds::new(shop, app.clone(), sales.clone()),
-            room: Room::default(),
+            room: Room::new(app.clone(), sales.clone()),
             sales,
             app,
             lab: watch::Sender::default(),

@@ -9,7 +9,7 @@ use axum::{Json, Router};
 use boxoffice::Config;
 use futures::future::join_all;
 use serde_json::{Value, json};
-use testkit::repeat_until;
+use testkit::{DEADLINE, repeat_until};
 
 use crate::stub::{FrontDoor, Stub, config};
 
@@ -55,6 +55,19 @@ fn purchase_json(index: usize) -> Value {
     })
 }
 
+/// Returns the routes of inventory and checkout, for a room with [`PURCHASES`].
+fn routes_of(event: Value) -> Router {
+    let records = json!({"purchases": (0..PURCHASES.len()).map(purchase_json).collect::<Vec<_>>()});
+    let get_purchase = async |Path(id): Path<String>| {
+        let index = id["secret-".len()..].parse().expect("a number");
+        Json(purchase_json(index))
+    };
+    Router::new()
+        .route("/v1/events", get(async move || Json(json!({"events": [event]}))))
+        .route("/v1/audit-records/room-none-1", get(async move || Json(records)))
+        .route("/v1/purchases/{id}", get(get_purchase))
+}
+
 /// Reads the room, and retries after a 503, which a stalled test machine can cause.
 async fn read_room_retrying(door: &FrontDoor) -> Value {
     let read = async || Some(door.get_json("/v1/room").await).filter(|room| room["status"] != 503);
@@ -77,15 +90,7 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
         "price": {"amount_minor": 1, "currency": "EUR"},
         "created_at": "2020-01-01T00:00:00Z"
     });
-    let records = json!({"purchases": (0..PURCHASES.len()).map(purchase_json).collect::<Vec<_>>()});
-    let get_purchase = async |Path(id): Path<String>| {
-        let index = id["secret-".len()..].parse().expect("a number");
-        Json(purchase_json(index))
-    };
-    let routes = Router::new()
-        .route("/v1/events", get(async move || Json(json!({"events": [event]}))))
-        .route("/v1/audit-records/room-none-1", get(async move || Json(records)))
-        .route("/v1/purchases/{id}", get(get_purchase));
+    let routes = routes_of(event);
 
     // A refresh that times out leaves part of its count to the next one, so start over after a stall.
     let (services, door, rooms, elapsed) = repeat_until("readings without a timeout", async || {
@@ -117,6 +122,14 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
     let reads_of_the_list = services.count("GET /v1/audit-records/room-none-1?listed_only=true");
     assert_eq!(services.count("GET /v1/audit-records"), reads_of_the_list, "no read searches all carts");
 
+    // The pages get the same sales, without a second read.
+    testkit::eventually(DEADLINE, "a message with the sales", async || {
+        let stream = door.get("/v1/stream?end_after=500ms").await.text().await.expect("text");
+        (stream.matches("available_read").count() == 4).then_some(())
+    })
+    .await;
+    assert_eq!(services.count("GET /v1/purchases/"), 4);
+
     door.http.delete(door.url("/v1/stage")).send().await.expect("a response");
     let room = read_room_retrying(&door).await;
     assert_eq!(room["event"], Value::Null, "{room}");
@@ -139,12 +152,16 @@ async fn no_seat_is_counted_after_one_has_returned() {
         "price": {"amount_minor": 1, "currency": "EUR"},
         "created_at": "2020-01-01T00:00:00Z"
     });
-    let services =
-        Stub::start(Router::new().route("/v1/events", get(async move || Json(json!({"events": [event]})))));
+    let services = Stub::start(routes_of(event));
     let urls = || vec![services.url()];
     let door = FrontDoor::start(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
-    let room = read_room_retrying(&door).await;
+
+    // The pages still need the sales.
+    let room = repeat_until("the sales are read in time", async || {
+        let room = read_room_retrying(&door).await;
+        (services.count("GET /v1/purchases/") >= 4).then_some(room)
+    })
+    .await;
     assert_eq!(room["counted"], 0, "{room}");
     assert_eq!(room["repeated"], json!([]), "{room}");
-    assert_eq!(services.count("GET /v1/audit-records"), 0);
 }

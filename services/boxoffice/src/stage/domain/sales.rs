@@ -18,7 +18,7 @@ const SALES_MAX: usize = 4000;
 /// A purchase that got its tickets: the fields of a `PurchaseView` that the stage needs.
 #[derive(Deserialize)]
 pub(crate) struct Sale {
-    pub(crate) id: PurchaseId,
+    id: PurchaseId,
     buyer: Buyer,
     items: Cart,
     #[serde(default)]
@@ -47,14 +47,14 @@ struct SaleView<'a> {
 }
 
 impl Sale {
-    pub(crate) fn tickets_of(&self, event_id: &EventId) -> i64 {
+    fn tickets_of(&self, event_id: &EventId) -> i64 {
         let lines = self.items.lines().iter().filter(|line| line.event_id == *event_id);
         lines.map(|line| i64::from(line.quantity.get())).sum()
     }
 
     /// Returns how many free seats of this event the purchase read, if that is known. A purchase reports one
     /// such number: that of its event with the lowest id.
-    pub(crate) fn available_read(&self, event_id: &EventId) -> Option<i64> {
+    fn available_read(&self, event_id: &EventId) -> Option<i64> {
         let reported_event = self.items.lines().iter().map(|line| &line.event_id).min()?;
         self.timings.available_read.filter(|_| reported_event == event_id)
     }
@@ -114,6 +114,14 @@ impl Sales {
 
     pub(crate) fn tickets_of(&self, event_id: &EventId) -> i64 {
         self.0.lock().sales.iter().map(|entry| entry.0.tickets_of(event_id)).sum()
+    }
+
+    /// Returns each sale of this event: its number of tickets, and the free seats that it read, if known.
+    pub(crate) fn of_event(&self, event_id: &EventId) -> Vec<(i64, Option<i64>)> {
+        let buffer = self.0.lock();
+        let all = buffer.sales.iter().map(|entry| &entry.0);
+        let with_tickets = all.filter(|sale| sale.tickets_of(event_id) > 0);
+        with_tickets.map(|sale| (sale.tickets_of(event_id), sale.available_read(event_id))).collect()
     }
 
     /// Hides the sales so far from all readers.

@@ -5,15 +5,14 @@
 //! with 10 seats, a purchase that read "10 are free" took seat 1. If two purchases both read "3 are
 //! free", both took seat 8.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
-use ticketing_types::PurchaseId;
 use ticketing_types::inventory::EventView;
 use utoipa::ToSchema;
 
-use super::sales::Sale;
+use super::sales::Sales;
 
 /// The audience's sale. It is public, so it omits purchase ids.
 #[derive(Debug, Clone, Serialize, ToSchema)]
@@ -46,32 +45,29 @@ pub(crate) struct Seat {
 /// Counts the purchases of each seat of one room.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
-    /// The purchases counted so far.
-    purchases: BTreeSet<PurchaseId>,
-    /// How many of the room's tickets those purchases got.
+    /// How many of the room's tickets were counted.
     pub(crate) tickets: i64,
     /// How often each seat was sold, by seat number.
     sales_by_seat: BTreeMap<i64, usize>,
 }
 
 impl Tally {
-    pub(crate) fn contains(&self, id: &PurchaseId) -> bool {
-        self.purchases.contains(id)
-    }
+    /// Counts the room's sales among `sales`.
+    pub(crate) fn new(room: &EventView, sales: &Sales) -> Self {
+        let mut tally = Self::default();
+        // Once a seat is back on sale, the stock that a purchase read no longer identifies its seat.
+        if room.returned > 0 {
+            return tally;
+        }
 
-    /// Counts a purchase that received tickets.
-    pub(crate) fn add(&mut self, room: &EventView, sale: &Sale) {
-        self.purchases.insert(sale.id.clone());
-
-        let quantity = sale.tickets_of(&room.id);
-        self.tickets += quantity;
-
-        if let Some(free_seats) = sale.available_read(&room.id) {
-            for ticket in 1..=quantity {
-                let seat = room.capacity - free_seats + ticket;
-                *self.sales_by_seat.entry(seat).or_default() += 1;
+        for (tickets, available_read) in sales.of_event(&room.id) {
+            tally.tickets += tickets;
+            let Some(free_seats) = available_read else { continue };
+            for ticket in 1..=tickets {
+                *tally.sales_by_seat.entry(room.capacity - free_seats + ticket).or_default() += 1;
             }
         }
+        tally
     }
 
     /// Returns the seats that were sold more than once, in ascending order.

@@ -21,5 +21,5 @@ use crate::stage::state::Stage;
     responses((status = 200, body = RoomView, description = "A snapshot, cached for up to half a second"))
 )]
 pub(super) async fn show(State(stage): State<Stage>) -> Result<Json<RoomView>, Problem> {
-    stage.room.view(&stage.app, &stage.cleared_at).await.map(Json)
+    stage.room.view(&stage.cleared_at).await.map(Json)
 }

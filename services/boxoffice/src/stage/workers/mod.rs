@@ -3,6 +3,6 @@
 pub(crate) mod page_faults;
 pub(crate) mod room;
 pub(crate) mod rounds;
-pub(crate) mod sales;
+mod sales;
 pub(crate) mod scenes;
 pub(crate) mod stock;

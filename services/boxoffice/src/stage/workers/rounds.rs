@@ -19,6 +19,8 @@ use crate::stage::domain::sales::Sales;
 use crate::state::AppState;
 
 const HISTORY_MAX: usize = 50;
+/// How long a round's result waits for the sales whose responses did not pass the front door.
+const SALES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The recent rounds of this front door, newest first. Cheap to clone.
 #[derive(Clone)]
@@ -101,7 +103,7 @@ impl Rounds {
             } else {
                 buyers::round::run_without_probe(&self.shop, plan, progress).await?
             };
-            sales::add_missing(&self.app, &self.sales, &plan.event_id(0), report.sold).await;
+            sales::add_missing(&self.app, &self.sales, &plan.event_id(0), report.sold, SALES_TIMEOUT).await;
             Ok(report)
         };
         let (status, result, detail) = tokio::select! {

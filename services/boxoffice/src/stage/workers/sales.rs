@@ -13,9 +13,6 @@ use crate::stage::domain::sales::{Sale, Sales};
 use crate::state::AppState;
 use crate::upstream::RECORDS_LEN_MAX;
 
-/// The timeout for all of an event's missing sales. A round's result waits for them.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
-
 #[derive(Deserialize)]
 struct Records {
     purchases: Vec<Record>,
@@ -27,8 +24,14 @@ struct Record {
     status: PurchaseStatus,
 }
 
-/// Completes the sales of an event that has `sold` tickets. Reads nothing if none is missing.
-pub(crate) async fn add_missing(state: &AppState, sales: &Sales, event_id: &EventId, sold: i64) {
+/// Completes the sales of an event that has issued this many tickets. Reads nothing if none is missing.
+pub(super) async fn add_missing(
+    state: &AppState,
+    sales: &Sales,
+    event_id: &EventId,
+    tickets: i64,
+    time_limit: Duration,
+) {
     let read = async {
         for id in list(state, event_id).await? {
             if !sales.contains(&id) {
@@ -37,14 +40,15 @@ pub(crate) async fn add_missing(state: &AppState, sales: &Sales, event_id: &Even
         }
         Ok::<_, Problem>(())
     };
-    if sales.tickets_of(event_id) < sold {
-        // After a failure, the page draws the remaining tickets as "seat not known".
-        _ = timeout(READ_TIMEOUT, read).await;
+    if sales.tickets_of(event_id) < tickets {
+        // After a failure, the page draws the remaining tickets as "seat not known", and a room's
+        // `counted` stays below its `sold`.
+        _ = timeout(time_limit, read).await;
     }
 }
 
 /// Lists the event's purchases that got tickets, even if they were cancelled later.
-pub(super) async fn list(state: &AppState, event_id: &EventId) -> Result<Vec<PurchaseId>, Problem> {
+async fn list(state: &AppState, event_id: &EventId) -> Result<Vec<PurchaseId>, Problem> {
     // This runs twice a second during a room's sale, so it must not search the carts of all events.
     let call = state.checkout().peer.get(format!("/v1/audit-records/{event_id}?listed_only=true"));
     let Records { mut purchases } = call.response_len_max(RECORDS_LEN_MAX).send().await?.body;
@@ -52,6 +56,6 @@ pub(super) async fn list(state: &AppState, event_id: &EventId) -> Result<Vec<Pur
     Ok(purchases.into_iter().map(|record| record.id).collect())
 }
 
-pub(super) async fn fetch(state: &AppState, id: &PurchaseId) -> Result<Sale, Problem> {
+async fn fetch(state: &AppState, id: &PurchaseId) -> Result<Sale, Problem> {
     Ok(state.checkout().peer.get(format!("/v1/purchases/{id}")).send().await?.body)
 }

@@ -16,9 +16,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::stage::feed::POLL_INTERVAL;
 use crate::state::AppState;
 
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// The size limit for inventory's response.
 const RESPONSE_LEN_MAX: usize = 64 * 1024;
