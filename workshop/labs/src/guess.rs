@@ -3,6 +3,8 @@
 //! A lab reveals the answer to its [`Quiz`] right after the first result that decides it. Other results come
 //! later.
 
+use std::future::pending;
+
 use console::style;
 use exercises::Lang;
 
@@ -44,26 +46,37 @@ impl Quiz<'_> {
         right: RightGuess,
     ) -> anyhow::Result<Effect> {
         let findings = Findings { table: rows.to_vec().into(), ..Findings::default() };
-        self.harness.show(&findings, &self.title, &self.page, Phase::Result(right)).await?;
+        self.harness.display.show(&findings, &self.title, &self.page, Phase::Result(right)).await?;
         self.harness.print_table(rows).await?;
         self.explain(right).await
     }
 
     /// Shows a phase of the lab on the shop's page.
     pub(crate) async fn show(&self, phase: Phase) -> anyhow::Result<()> {
-        Ok(self.harness.show(&self.harness.findings, &self.title, &self.page, phase).await?)
+        Ok(self.harness.display.show(&self.harness.findings, &self.title, &self.page, phase).await?)
     }
 
     /// Asks until the input names an option, or is empty. Does not ask if there already is a guess.
     pub(crate) async fn ask(&mut self) -> anyhow::Result<()> {
-        while self.guess.is_none() {
-            let input = self.harness.pager.ask(&prompt(&self.page, self.harness.lang)).await?;
-            if input.is_empty() {
-                break;
+        let Self { harness, page, guess, .. } = self;
+        let read_guess = async {
+            while guess.is_none() {
+                let input = harness.pager.ask(&prompt(page, harness.lang)).await?;
+                if input.is_empty() {
+                    break;
+                }
+                *guess = options::parse_choice(&input, &page.guesses);
             }
-            self.guess = options::parse_choice(&input, &self.page.guesses);
+            Ok(())
+        };
+        let keep_vote_open = async {
+            harness.display.repeat_question().await;
+            pending().await
+        };
+        tokio::select! {
+            result = read_guess => result,
+            result = keep_vote_open => result,
         }
-        Ok(())
     }
 
     /// Prints the right answer and its explanation.

@@ -6,20 +6,19 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use buyers::shop::FaultOwner;
-use buyers::{Order, Plan, PurchaseResponse, RoundReport, RunId, Shop, ShopError, Tether};
+use buyers::{Order, Plan, PurchaseResponse, RoundReport, RunId, Shop, Tether};
 use exercises::Lang;
 use reqwest::Method;
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
-use service_kit::{Secret, input, ready};
+use service_kit::{Secret, ready};
 use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
-use tokio::sync::Mutex;
 
-use crate::page::Page;
+use crate::display::Display;
 use crate::pager::{CLOSING_ROWS, Pager};
-use crate::projector::{self, Findings, Phase};
+use crate::projector::Findings;
 use crate::words::{self, Text};
 use crate::{LabArgs, OwnShop, StartShop, terminal};
 
@@ -45,8 +44,7 @@ pub(crate) struct Harness {
     /// The lock cluster's client token, for the labs that call the cluster directly.
     pub(crate) lock_token: Option<Secret>,
     pub(crate) pager: Pager,
-    /// The shop whose web page shows the lab: that of `--target`, even if the lab sells in its own shop.
-    display_shop: Shop,
+    pub(crate) display: Display,
     pub(crate) findings: Findings,
     /// The shop that was started for this lab, and the folder of its data.
     pub(crate) own_shop: Option<(Box<dyn OwnShop>, TempDir)>,
@@ -54,8 +52,6 @@ pub(crate) struct Harness {
     has_isolated: AtomicBool,
     /// Whether [`Harness::close`] must remove the added latency.
     has_delayed: AtomicBool,
-    /// While the phones can vote: the body with which [`Harness::close`] must close the vote.
-    closes_vote: Mutex<Option<Value>>,
     /// Ties the programs that the lab starts to its lifetime.
     pub(crate) tether: Tether,
 }
@@ -89,7 +85,7 @@ impl Harness {
 
         Ok(Self {
             lang: args.lang,
-            display_shop: target.as_ref().unwrap_or(&shop).without_retries(),
+            display: Display::new(target.as_ref().unwrap_or(&shop), args.lang),
             shop,
             lock_token: args.lock_token.clone(),
             pager,
@@ -97,7 +93,6 @@ impl Harness {
             own_shop,
             has_isolated: AtomicBool::new(false),
             has_delayed: AtomicBool::new(false),
-            closes_vote: Mutex::default(),
             tether: Tether::new()?,
         })
     }
@@ -105,10 +100,7 @@ impl Harness {
     /// Closes an open vote, removes the faults injected into the lock cluster, and stops the shop if this lab
     /// started it.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
-        if let Some(lab) = self.closes_vote.lock().await.take() {
-            // A failure must not skip the other steps. A shop that has stopped has no vote.
-            _ = self.put_lab(&lab).await;
-        }
+        self.display.close_vote().await;
         if self.has_isolated.load(Relaxed) {
             self.reconnect().await?;
         }
@@ -123,32 +115,6 @@ impl Harness {
             }
             None => Ok(()),
         }
-    }
-
-    /// Returns the address of the page that shows the lab.
-    pub(crate) fn link(&self) -> String {
-        // English is the default, so only Spanish needs a query.
-        let query = self.text(["", "?lang=es"]);
-        format!("{}/explore{query}", input::without_password(self.display_shop.base()))
-    }
-
-    /// Shows a phase of the lab on the shop's web page.
-    pub(crate) async fn show(
-        &self,
-        findings: &Findings,
-        title: &str,
-        page: &Page,
-        phase: Phase,
-    ) -> Result<(), ShopError> {
-        let body = |phase| projector::body(title, page, phase, findings, self.lang);
-        *self.closes_vote.lock().await =
-            matches!(phase, Phase::Question).then(|| body(Phase::Experiment { shows_log: false }));
-        self.put_lab(&body(phase)).await
-    }
-
-    async fn put_lab(&self, lab: &Value) -> Result<(), ShopError> {
-        let request = self.display_shop.request(Method::PUT, "/v1/lab").json(lab);
-        self.display_shop.send("showing the lab", request).await
     }
 
     /// Runs a round of 100 concurrent buyers for 10 seats. The front door runs it, so that its page shows it.

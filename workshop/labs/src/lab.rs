@@ -48,7 +48,7 @@ pub(crate) async fn run(
         if prints_link {
             // On its own line, the link fits into 80 columns.
             let invitation = harness.text(if shows_log { words::WATCH_LOG } else { words::WATCH });
-            harness.pager.note(&format!("{invitation}\n  {}", harness.link()));
+            harness.pager.note(&format!("{invitation}\n  {}", harness.display.link()));
         }
 
         let page = Page::read(number, lang);

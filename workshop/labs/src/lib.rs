@@ -18,13 +18,14 @@
 //! | `pager` | prints the results, and waits until the learner has read them |
 //! | `target` | checks the shop of `--target` |
 //! | `harness` | the shop of a lab, and what labs do with it |
-//! | `projector` | what the shop's page and the phones show of a lab |
+//! | `projector`, `display` | what the shop's page and the phones show of a lab, and how it gets there |
 //! | `own_shop` | what a lab needs from the program that starts its shop |
 //! | `race`, `cluster`, `paused`, `money`, `locks`, `isolation` | the labs |
 //! | `distance`, `failover`, `slow_work`, `second_half` | the second experiments of labs 3, 4 and 7, and how they are printed |
 //! | `interleavings` | the race of lab 1 as a small model |
 
 mod cluster;
+mod display;
 mod distance;
 mod failover;
 mod guess;

@@ -31,6 +31,9 @@ pub(crate) async fn run(stage: Stage) {
     let broadcast_changes = async || {
         // Expire phones and polls even if no stream is open, because phones read them without one.
         stage.audience().expire(&stage.pages, Instant::now());
+        if let Some(result) = stage.scenes.vote_result() {
+            stage.audience().record(result);
+        }
 
         if stage.feed.receiver_count() > 0 {
             let events = changes(stage, &mut *sent.lock().await);

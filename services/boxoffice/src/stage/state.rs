@@ -87,6 +87,14 @@ impl Stage {
         }))
     }
 
+    /// Whether a lab, a round or a scene is on the stage, or was cleared from it.
+    pub(super) fn has_presented(&self) -> bool {
+        self.cleared_at.borrow().is_some()
+            || self.lab.borrow().is_some()
+            || self.rounds.newest().is_some()
+            || self.scenes.has_scene()
+    }
+
     pub(super) fn audience(&self) -> MutexGuard<'_, Audience> {
         self.audience.lock()
     }

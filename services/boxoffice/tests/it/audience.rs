@@ -2,7 +2,7 @@
 //! from a lab (a workshop experiment).
 
 use boxoffice::Config;
-use reqwest::RequestBuilder;
+use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::{PresenterArgs, Secret};
 use testkit::DEADLINE;
@@ -199,4 +199,52 @@ async fn a_round_closes_the_poll_of_a_lab_and_keeps_it_for_the_result() {
     assert_eq!(send(door.http.post(door.url("/v1/rounds")).json(&round)).await.status, 202);
     assert_eq!(current_poll(&door).await["is_closed"], true);
     assert_eq!(show_lab(&door, json!({"right": 0})).await["id"], open_poll["id"]);
+}
+
+#[tokio::test]
+async fn a_result_outlasts_its_poll_until_the_id_is_asked_again() {
+    let door = FrontDoor::start(config()).await;
+    let result = async || door.get_json("/v1/audience?answered=sold").await["result"].take();
+    ask(&door, json!({"is_closed": true})).await;
+    assert_eq!(result().await, Value::Null);
+
+    ask(&door, json!({"right": 2})).await;
+    send(door.http.delete(door.url("/v1/stage"))).await;
+    ask(&door, json!({"id": "next", "right": 0})).await;
+    assert_eq!(result().await, json!({"id": "sold", "right": 2}));
+
+    ask(&door, json!({})).await;
+    assert_eq!(result().await, Value::Null);
+}
+
+#[tokio::test]
+async fn a_repeated_lab_returns_after_a_restart_but_replaces_nothing() {
+    let lab = json!({"id": 7, "title": "Lab 1", "question": "How many?", "guesses": ["10", "11"]});
+    let repeat =
+        async |door: &FrontDoor| send(door.http.put(door.url("/v1/lab?repeat=true")).json(&lab)).await.status;
+
+    // A new front door takes the question, with the id that the phones know.
+    let door = FrontDoor::start(config()).await;
+    assert_eq!(repeat(&door).await, 204);
+    assert_eq!(answer(&door, "lab-7", "a", 1).await, 200);
+
+    // A late repeat does not reopen the vote.
+    let closed_poll = show_lab(&door, json!({"id": 7, "is_running": true})).await;
+    assert_eq!(closed_poll["answered"], 1);
+    assert_eq!(repeat(&door).await, 204);
+    assert_eq!(current_poll(&door).await, closed_poll);
+
+    let round = json!({"strategy": "none", "capacity": 1, "buyers": 1});
+    for (method, path, body) in [
+        (Method::DELETE, "/v1/stage", Value::Null),
+        (Method::PUT, "/v1/poll", question(json!({}))),
+        (Method::PUT, "/v1/lab", merge(lab.clone(), json!({"id": 8, "guesses": []}))),
+        (Method::POST, "/v1/rounds", round),
+    ] {
+        let door = FrontDoor::start(config()).await;
+        assert!(send(door.http.request(method, door.url(path)).json(&body)).await.status < 300, "{path}");
+        let poll = current_poll(&door).await;
+        assert_eq!(repeat(&door).await, 409, "{path}");
+        assert_eq!(current_poll(&door).await, poll, "{path}");
+    }
 }

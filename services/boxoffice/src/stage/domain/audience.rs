@@ -3,6 +3,7 @@
 //! The presenter asks a question, closes it, and names the right option after the demonstration. Only then is
 //! the tally published, so that no phone can follow the majority. Each phone checks its own answer locally.
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -10,15 +11,15 @@ use chrono::{DateTime, Utc};
 use service_kit::Problem;
 
 use super::ballots::{Ballots, VOTER_LEN_MAX};
-use super::lab::LabView;
+use super::lab::{LAB_PREFIX, LabView};
 use super::pages::{Owner, Pages};
 use super::poll::{Poll, closed_error};
-use super::question::{AudienceView, ID_LEN_MAX, PollAnswer, PollView, Question, check_length};
+use super::question::{AudienceView, ID_LEN_MAX, PollAnswer, PollResult, PollView, Question, check_length};
 
 /// How long a phone counts after its last request. A phone with a locked screen sends none.
 const PHONE_TTL: Duration = Duration::from_secs(120);
-/// The id prefix of a poll that comes from a lab (a workshop experiment).
-const LAB_PREFIX: &str = "lab-";
+/// How many results are kept for phones that missed them: more than a whole workshop has.
+const RESULTS_MAX: usize = 100;
 const CLOSED_MESSAGE: &str = "this poll is closed or has ended";
 
 /// The audience's state, which is kept only in memory.
@@ -27,6 +28,8 @@ pub(crate) struct Audience {
     /// When each phone was last seen.
     phones: Ballots<Instant>,
     current: Option<CurrentPoll>,
+    /// Newest first. They outlast their polls, because a phone with a locked screen asks for its result later.
+    results: VecDeque<PollResult>,
 }
 
 /// The question that is being asked, and its answers.
@@ -58,6 +61,12 @@ impl Audience {
     ) -> Result<(), Problem> {
         question.validate()?;
 
+        // A poll that reuses an id must not be judged, or given away, by the earlier poll's result.
+        self.results.retain(|result| result.id != question.id);
+        if let Some(right) = question.right {
+            self.record(PollResult { id: question.id.clone(), right });
+        }
+
         let (mut poll, asked_at) = match self.current.take() {
             Some(previous) if previous.is_continued_by(&question, owner.as_ref()) => {
                 (previous.poll, previous.asked_at)
@@ -82,16 +91,40 @@ impl Audience {
         }
     }
 
+    /// Keeps a result, unless it is already there.
+    pub(crate) fn record(&mut self, result: PollResult) {
+        if self.result_of(&result.id).is_none() {
+            self.results.push_front(result);
+            self.results.truncate(RESULTS_MAX);
+        }
+    }
+
+    pub(crate) fn result_of(&self, id: &str) -> Option<PollResult> {
+        self.results.iter().find(|result| result.id == id).cloned()
+    }
+
+    pub(crate) fn has_poll(&self) -> bool {
+        self.current.is_some()
+    }
+
+    /// Whether the current poll is that of this lab.
+    pub(crate) fn has_poll_of(&self, lab: &LabView) -> bool {
+        self.current.as_ref().is_some_and(|current| Some(&current.question.id) == lab.poll_id().as_ref())
+    }
+
     pub(crate) fn end_poll(&mut self) {
         self.current = None;
     }
 
     /// Makes a lab's question the current poll. A lab whose texts exceed the poll limits gets none.
     pub(crate) fn sync_with_lab(&mut self, lab: &LabView, now: DateTime<Utc>) {
-        let mut question = lab.to_question(format!("{LAB_PREFIX}{}", now.timestamp_micros()));
+        let new_id = || format!("{LAB_PREFIX}{}", now.timestamp_micros());
+        let mut question = lab.to_question(lab.poll_id().unwrap_or_else(new_id));
 
-        // A lab sends several updates per run. Reusing the poll's id keeps the answers between them.
-        if let Some(previous) = self.lab_poll() {
+        // A lab sends several updates per run. If they have no id, their text says which belong together.
+        if lab.poll_id().is_none()
+            && let Some(previous) = self.lab_poll()
+        {
             let is_new_run = question.is_open() && previous.poll.is_closed;
             let has_same_text = previous.question.question == question.question;
             if has_same_text && !is_new_run {
@@ -122,7 +155,7 @@ impl Audience {
     /// Returns what the phones and pages may see.
     pub(crate) fn view(&self) -> AudienceView {
         let visible = self.current.as_ref().filter(|current| !current.is_hidden);
-        AudienceView { phones: self.phones.len(), poll: visible.map(CurrentPoll::view) }
+        AudienceView { phones: self.phones.len(), poll: visible.map(CurrentPoll::view), result: None }
     }
 
     /// Returns the current poll, if it belongs to a lab.

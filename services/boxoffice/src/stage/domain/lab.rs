@@ -7,10 +7,16 @@ use utoipa::ToSchema;
 
 use super::question::Question;
 
+/// The id prefix of a poll that comes from a lab.
+pub(super) const LAB_PREFIX: &str = "lab-";
+
 /// A lab as the page displays it, in the lab's language.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LabView {
+    /// The same in all updates about one question. By this id, phones recognize the question after a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    id: Option<u32>,
     #[schema(example = "Lab 1: No lock")]
     title: String,
     question: String,
@@ -45,6 +51,11 @@ struct LabScene {
 }
 
 impl LabView {
+    /// Returns the id of the lab's poll, if the lab has chosen one.
+    pub(super) fn poll_id(&self) -> Option<String> {
+        self.id.map(|id| format!("{LAB_PREFIX}{id}"))
+    }
+
     /// Returns the question for the audience's phones. It is open only until the experiment starts.
     pub(super) fn to_question(&self, id: String) -> Question {
         let has_ended = !self.result.is_empty() || !self.why.is_empty();

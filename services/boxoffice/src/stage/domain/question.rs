@@ -55,6 +55,18 @@ pub(crate) struct AudienceView {
     /// The number of phones seen in the last two minutes, up to 2,000.
     pub(super) phones: usize,
     pub(super) poll: Option<PollView>,
+    /// The result of the question that the request names in `answered`, if it is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) result: Option<PollResult>,
+}
+
+/// The result of a poll, or of the vote on a scene.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub(crate) struct PollResult {
+    /// The id of the poll, or of the scene's event.
+    pub(crate) id: String,
+    /// The index of the right option. For a scene, 0 is "yes" and 1 is "no".
+    pub(crate) right: usize,
 }
 
 /// A poll.

@@ -22,6 +22,10 @@ pub(super) struct AudienceQuery {
     /// A random client id. The phone counts as connected for two minutes.
     #[param(min_length = 1, max_length = 64, example = "example-phone")]
     phone: Option<String>,
+    /// The id of a poll, or of a scene's event, whose result the phone may have missed. The front door keeps
+    /// the last 100 results until it restarts.
+    #[param(example = "example-poll")]
+    answered: Option<String>,
 }
 
 /// Get the audience size and the current poll.
@@ -32,13 +36,15 @@ pub(super) struct AudienceQuery {
 pub(super) async fn show(
     State(stage): State<Stage>,
     remote: Option<Extension<Remote>>,
-    ApiQuery(AudienceQuery { phone }): ApiQuery<AudienceQuery>,
+    ApiQuery(AudienceQuery { phone, answered }): ApiQuery<AudienceQuery>,
 ) -> Result<impl IntoResponse, Problem> {
     let mut audience = stage.audience();
     if let Some(phone) = phone {
         audience.join(phone, client_addr(remote), Instant::now())?;
     }
-    Ok(([(header::CACHE_CONTROL, "no-store")], Json(audience.view())))
+    let mut view = audience.view();
+    view.result = answered.and_then(|id| audience.result_of(&id));
+    Ok(([(header::CACHE_CONTROL, "no-store")], Json(view)))
 }
 
 /// Open or close a poll, or reveal its correct answer.

@@ -4,27 +4,54 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use chrono::Utc;
-use service_kit::ApiJson;
+use serde::Deserialize;
+use service_kit::{ApiJson, ApiQuery, Problem};
+use ticketing_types::ProblemKind;
+use utoipa::IntoParams;
 
 use crate::stage::domain::lab::LabView;
 use crate::stage::state::Stage;
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct LabQuery {
+    /// Whether this repeats a question with the same `id`, in case the front door has restarted. A repeat is
+    /// shown only if nothing was presented since the start, so it replaces nothing.
+    #[param(example = false)]
+    repeat: Option<bool>,
+}
 
 /// Show a lab on all open pages, until the next lab or round.
 ///
 /// Its question becomes the audience poll, if it fits the limits of `PUT /v1/poll`.
 #[utoipa::path(
-    put, path = "/v1/lab", tag = "page", operation_id = "show_lab",
+    put, path = "/v1/lab", tag = "page", operation_id = "show_lab", params(LabQuery),
     request_body(content = LabView, example = json!({
         "title": "Lab 1: No lock", "question": "How many of 10 seats are sold?",
         "guesses": ["10", "More than 10"]
     })),
     responses(
         (status = 204, description = "The pages show it"),
-        (status = 400, description = "`invalid-request`")
+        (status = 400, description = "`invalid-request`"),
+        (status = 409, description = "`vote-closed`: the repeated question was cleared or replaced"),
     )
 )]
-pub(super) async fn show(State(stage): State<Stage>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {
-    stage.audience().sync_with_lab(&lab, Utc::now());
+pub(super) async fn show(
+    State(stage): State<Stage>,
+    ApiQuery(LabQuery { repeat }): ApiQuery<LabQuery>,
+    ApiJson(lab): ApiJson<LabView>,
+) -> Result<StatusCode, Problem> {
+    let mut audience = stage.audience();
+    if repeat == Some(true) {
+        if audience.has_poll_of(&lab) {
+            return Ok(StatusCode::NO_CONTENT);
+        }
+        if audience.has_poll() || stage.has_presented() {
+            return Err(ProblemKind::VoteClosed.problem().detail("the question was cleared or replaced"));
+        }
+    }
+
+    audience.sync_with_lab(&lab, Utc::now());
     stage.lab.send_replace(Some(lab));
-    StatusCode::NO_CONTENT
+    Ok(StatusCode::NO_CONTENT)
 }

@@ -1,4 +1,5 @@
 //! An interrupted lab reports no success, and leaves no shop, child process, armed fault or open vote behind.
+//! A waiting lab outlasts a restart of its shop.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,6 +14,7 @@ use tokio::time::timeout;
 
 use super::learner::{Learner, STANDARD_SIZE, learner_folder};
 use super::{EXIT_COULD_NOT_RUN, TOKENS, lab_command, shop_address, shop_with_tokens};
+use crate::support::AllInOne;
 
 /// Shorter than the sleep of [`SLOW_GO`], after which the programs would end by themselves.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(40);
@@ -111,5 +113,26 @@ async fn ctrl_c_at_a_question_closes_its_vote() {
     teacher.send_keys("\x03").await;
     teacher.wait_for_exit(EXIT_COULD_NOT_RUN).await;
     assert_eq!(is_closed().await, Some(true));
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_vote_of_a_waiting_lab_returns_after_a_restart_of_the_shop() {
+    let Some(folder) = learner_folder() else { return };
+    let (shop, url) = shop_with_tokens().await;
+    let poll_id = async |shop: &AllInOne| {
+        let read = async || shop.api.get("/v1/audience").await.body["poll"]["id"].as_str().map(str::to_owned);
+        eventually(DEADLINE, "the lab's vote", read).await
+    };
+
+    let mut teacher = Learner::spawn(&["lab", "1", "--target", &url], STANDARD_SIZE, folder.path(), &TOKENS);
+    let id = poll_id(&shop).await;
+    let port = shop.api.ports().front_door;
+    shop.stop().await;
+    let shop = AllInOne::with_config(|config| config.ports.front_door = port).await;
+    assert_eq!(poll_id(&shop).await, id, "phones send their answers again only for the same id");
+
+    teacher.send_keys("\x03").await;
+    teacher.wait_for_exit(EXIT_COULD_NOT_RUN).await;
     shop.stop().await;
 }

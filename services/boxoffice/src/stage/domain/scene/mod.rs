@@ -25,6 +25,7 @@ pub(crate) use self::setup::{Challenge, Setup};
 use self::votes::Votes;
 pub(crate) use self::votes::{SavedVotes, Vote};
 use super::poll::Poll;
+use super::question::PollResult;
 use crate::domain::audit::{Statement, is_complete};
 
 /// What the presenter does.
@@ -185,6 +186,16 @@ impl Scene {
             let &AuditReport { sold, oversold, double_charged, .. } = report;
             self.result = Some(SceneResult { sold, oversold, double_charged });
         }
+    }
+
+    /// Returns the right answer to the vote. A scene that has sold nothing has not tested its protection.
+    pub(crate) fn vote_result(&self) -> Option<PollResult> {
+        let result = self.result.filter(|result| self.has_vote && result.sold > 0)?;
+        let damage = match self.setup.challenge {
+            Challenge::SellTwice => result.oversold,
+            Challenge::PayTwice => result.double_charged,
+        };
+        Some(PollResult { id: self.event_id.to_string(), right: if damage > 0 { 0 } else { 1 } })
     }
 
     /// Replaces this scene with a newer copy. Keeps the votes, because more may have arrived meanwhile.

@@ -23,6 +23,7 @@ use utoipa::ToSchema;
 
 use self::purchases::Purchases;
 use crate::stage::domain::pages::{Owner, Pages};
+use crate::stage::domain::question::PollResult;
 use crate::stage::domain::scene::{Action, Challenge, SavedVotes, Scene, Setup, Vote, action_refused};
 use crate::state::AppState;
 
@@ -72,6 +73,15 @@ impl Scenes {
 
     pub(crate) fn view(&self) -> SceneView {
         self.view.borrow().clone()
+    }
+
+    pub(crate) fn has_scene(&self) -> bool {
+        self.view.borrow().scene.is_some()
+    }
+
+    /// Returns the right answer to the vote on the published scene, once it is known.
+    pub(crate) fn vote_result(&self) -> Option<PollResult> {
+        self.view.borrow().scene.as_ref()?.vote_result()
     }
 
     /// Rejects a cart with an unfinished scene's event. Its buyer would take the scene's seat, or be blocked
@@ -134,8 +144,7 @@ impl Scenes {
         let mut running = self.running.lock().await;
         let Some(RunningScene { scene, purchases, last_action_at, .. }) = &mut *running else {
             // A finished scene ignores further actions.
-            let has_finished_scene = self.view.borrow().scene.is_some();
-            return if has_finished_scene { Ok(()) } else { Err(no_scene()) };
+            return if self.has_scene() { Ok(()) } else { Err(no_scene()) };
         };
         scene.act(action, Instant::now())?;
         *last_action_at = Instant::now();
