@@ -9,7 +9,6 @@ use ticketing_types::{
     idempotency,
 };
 
-use super::response::build_response;
 use super::saga::Saga;
 
 /// The [`Purchase::claim_no`] of the request that begins a purchase.
@@ -151,19 +150,6 @@ impl Purchase {
             self.answer_body = None;
         }
         self
-    }
-
-    /// Sets the stored response once the purchase is no longer pending. It is never replaced, even after a
-    /// refund.
-    pub(crate) fn set_response(&mut self, decided_at: DateTime<Utc>) {
-        if self.has_stored_response() || self.saga.status() == PurchaseStatus::Pending {
-            return;
-        }
-
-        self.timings.total_ms = (decided_at - self.created_at).num_milliseconds().max(0) as f64;
-        let (status, body) = build_response(self).unzip();
-        self.answer_status = status.map(i64::from);
-        self.answer_body = body;
     }
 
     /// Returns the purchase as the API shows it.

@@ -5,6 +5,7 @@
 //! purchases, without any request.
 
 use axum::http::StatusCode;
+use chrono::{DateTime, Utc};
 use service_kit::Problem;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::{ProblemKind, PurchaseId};
@@ -25,8 +26,23 @@ const SHOWN_TO_BUYERS: [ProblemKind; 8] = [
     ProblemKind::InvalidRequest,
 ];
 
+impl Purchase {
+    /// Sets the stored response once the purchase is no longer pending. It is never replaced, even after a
+    /// refund.
+    pub(crate) fn set_response(&mut self, decided_at: DateTime<Utc>) {
+        if self.has_stored_response() || self.saga.status() == PurchaseStatus::Pending {
+            return;
+        }
+
+        self.timings.total_ms = (decided_at - self.created_at).num_milliseconds().max(0) as f64;
+        let (status, body) = build_response(self).unzip();
+        self.answer_status = status.map(i64::from);
+        self.answer_body = body;
+    }
+}
+
 /// Returns the status and the body for a purchase that is not pending.
-pub(crate) fn build_response(purchase: &Purchase) -> Option<(u16, String)> {
+fn build_response(purchase: &Purchase) -> Option<(u16, String)> {
     let problem = match purchase.saga.status() {
         PurchaseStatus::Pending => return None,
         PurchaseStatus::Completed => {
