@@ -17,6 +17,7 @@ mod contention;
 mod earlier_sales;
 mod election;
 mod guarantees;
+mod invariants;
 mod lock_survival;
 mod race;
 mod reasons;
@@ -27,9 +28,10 @@ mod script;
 mod side;
 mod verdict;
 
-pub use self::checks::{CheckId, Subject};
+pub use self::checks::CheckId;
 pub use self::contention::Contention;
 pub use self::earlier_sales::{earlier_sales, violations};
+pub use self::invariants::Subject;
 pub use self::round::{Protections, round};
 pub use self::run::{
     Check, EXIT_INCOMPLETE, EXIT_THRESHOLD, Kind, Metric, Part, Reading, Run, RunVerdict, Threshold, run,

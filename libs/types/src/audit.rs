@@ -30,7 +30,7 @@ impl Verdict {
 }
 
 /// An invariant, by its number in the manual.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum InvariantId {
     /// The available, held and sold seats add up to the capacity.
     I1,
@@ -56,17 +56,11 @@ pub enum InvariantId {
     I11,
     /// Each record belongs to an event. Only the audit of the whole shop checks this.
     I12,
-    /// An invariant that only a newer release checks.
-    #[serde(untagged)]
-    Newer(String),
 }
 
 impl fmt::Display for InvariantId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Newer(name) => f.write_str(name),
-            known => write!(f, "{known:?}"),
-        }
+        write!(f, "{self:?}")
     }
 }
 

@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use ticketing_types::audit::InvariantId::{self, I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12, Newer};
+use ticketing_types::audit::InvariantId::{self, I1, I2, I3, I4, I5, I6, I7, I8, I9, I10};
 use ticketing_types::audit::{Invariant, Verdict};
 
+use super::invariants::{Subject, fail, pass, unknown};
 use super::{earlier_sales, script};
 use crate::{Account, Evidence, PurchaseResponse, Race, Record, storm};
 
-/// The invariants that every release's audit checks. A newer audit may check more.
+/// The invariants that a round needs from each audit.
 pub(super) const AUDITED: [InvariantId; 9] = [I1, I2, I3, I4, I5, I6, I7, I8, I10];
 
 /// The result of each check.
@@ -46,27 +47,6 @@ pub enum CheckId {
     Invariant(InvariantId),
 }
 
-/// What a check is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Subject {
-    /// The stock.
-    Seats,
-    /// The charges.
-    Money,
-    /// An anomaly in either of them may fail the check.
-    Both,
-}
-
-impl Subject {
-    pub(super) fn of(id: &InvariantId) -> Self {
-        match id {
-            I1 | I2 | I7 | I8 | I10 => Self::Seats,
-            I3 | I4 | I5 | I11 => Self::Money,
-            I6 | I9 | I12 | Newer(_) => Self::Both,
-        }
-    }
-}
-
 impl CheckId {
     pub(super) fn subject(&self) -> Subject {
         match self {
@@ -92,8 +72,8 @@ impl fmt::Display for CheckId {
 /// Returns the result of each check, except that of the race.
 pub(super) fn all(evidence: &Evidence) -> Checks {
     let reported = evidence.audits().chain(&evidence.storm_audit).flat_map(|audit| audit.invariants.keys());
-    let ids: BTreeSet<InvariantId> = reported.cloned().chain(AUDITED).collect();
-    let results = ids.into_iter().filter_map(|id| Some((id.clone().into(), worst_result(evidence, &id)?)));
+    let ids: BTreeSet<InvariantId> = reported.copied().chain(AUDITED).collect();
+    let results = ids.into_iter().filter_map(|id| Some((id.into(), worst_result(evidence, &id)?)));
     let mut checks: Checks = results.collect();
 
     if !evidence.at_rest && checks.get(&I6.into()).is_none_or(|check| check.verdict == Verdict::Pass) {
@@ -223,16 +203,4 @@ fn check_durability(evidence: &Evidence) -> Invariant {
     } else {
         pass(format!("all {} completed purchases still have their tickets", kept.seen))
     }
-}
-
-pub(super) fn pass(detail: String) -> Invariant {
-    Invariant { verdict: Verdict::Pass, detail }
-}
-
-pub(super) fn unknown(detail: String) -> Invariant {
-    Invariant { verdict: Verdict::Unknown, detail }
-}
-
-pub(super) fn fail(detail: String) -> Invariant {
-    Invariant { verdict: Verdict::Fail, detail }
 }

@@ -6,7 +6,7 @@
 
 use ticketing_types::audit::{Invariant, InvariantId, Verdict as Outcome};
 
-use super::checks::{Subject, unknown};
+use super::invariants::{Subject, unknown};
 use crate::{AuditedEvent, Baseline};
 
 /// Returns the invariants that the round has violated in this event.

@@ -9,8 +9,9 @@ use ticketing_types::audit::InvariantId::{I1, I6, I9, I10};
 use ticketing_types::strategy::Oversells;
 use ticketing_types::{Card, ChargeStrategy, PaymentKey};
 
-use super::checks::{CheckId, Subject};
+use super::checks::CheckId;
 use super::contention::Contention;
+use super::invariants::Subject;
 use crate::{Evidence, Race};
 
 /// How firmly an invariant is guaranteed, from weakest to strongest.

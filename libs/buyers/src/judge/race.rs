@@ -5,8 +5,9 @@
 
 use ticketing_types::audit::{Invariant, Verdict as Outcome};
 
-use super::checks::{CheckId, Checks, Subject};
+use super::checks::{CheckId, Checks};
 use super::contention::Contention;
+use super::invariants::Subject;
 use super::{Verdict, election, lock_survival};
 use crate::{Evidence, Race};
 

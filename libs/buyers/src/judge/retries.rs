@@ -10,8 +10,9 @@ use ticketing_types::audit::Invariant;
 use ticketing_types::audit::InvariantId::{I3, I4, I11};
 use ticketing_types::plural;
 
-use super::checks::{CheckId, unknown};
+use super::checks::CheckId;
 use super::guarantees::lock_is_enough;
+use super::invariants::unknown;
 use crate::{Evidence, Race};
 
 /// Whether the round was meant to test a lock, but retries caused all of its extra charges.

@@ -6,9 +6,10 @@
 
 use ticketing_types::audit::{InvariantId, Verdict as Outcome};
 
-use super::checks::{self, CheckId, Checks, Subject};
+use super::checks::{self, CheckId, Checks};
 use super::contention::Contention;
 use super::guarantees::{Guarantee, Guarantees};
+use super::invariants::{Subject, unknown};
 use super::reasons::round_reason;
 use super::{Verdict, race, retries};
 use crate::{Evidence, Race, RoundReport};
@@ -120,7 +121,7 @@ fn problems(evidence: &Evidence, guarantees: Guarantees, checks: &mut Checks) ->
     if needs_lock_counts {
         let detail = "the lock alone allowed damage, but the instances' /metrics do not say whether a holder \
                       had lost its lock";
-        checks.insert(CheckId::LostLocks, checks::unknown(detail.into()));
+        checks.insert(CheckId::LostLocks, unknown(detail.into()));
     }
     problems
 }

@@ -20,7 +20,8 @@ use ticketing_types::audit::{AuditReport, Invariant, PurchaseCounts, Verdict as 
 use ticketing_types::checkout::PurchaseTimings;
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
-use super::checks::{AUDITED, fail};
+use super::checks::AUDITED;
+use super::invariants::fail;
 use super::*;
 use crate::{
     AuditedEvent, Baseline, Burst, Evidence, Kept, LockTimings, LockUse, Plan, PurchaseResponse, Race,
@@ -137,13 +138,13 @@ fn a_strategy_without_guarantees_never_passes() {
 fn a_violated_invariant_fails_only_strategies_that_guarantee_it() {
     for name in AUDITED {
         let mut guarded = correct_round(Strategy::Raft);
-        violate_invariant(&mut guarded, name.clone());
+        violate_invariant(&mut guarded, name);
         let report = round(&guarded);
         assert_eq!(report.verdict, Verdict::Fail, "{name}");
         assert!(report.reason.contains(&name.to_string()), "{}", report.reason);
 
         let mut unguarded = correct_round(Strategy::None);
-        violate_invariant(&mut unguarded, name.clone());
+        violate_invariant(&mut unguarded, name);
         assert_eq!(round(&unguarded).verdict, Verdict::Damage, "{name}");
     }
 }
@@ -389,7 +390,7 @@ fn the_strategy_guarantees_the_seats_and_the_charge_strategy_the_charges() {
         let mut evidence = correct_round(strategy);
         // The judge takes the charge strategy from the sales, not from the plan.
         evidence.burst.records[0].answer.charge_strategy = Some(charge_strategy);
-        violate_invariant(&mut evidence, violated.clone());
+        violate_invariant(&mut evidence, violated);
         assert_eq!(round(&evidence).verdict, expected, "{strategy}, {charge_strategy}, {violated}");
     }
 }

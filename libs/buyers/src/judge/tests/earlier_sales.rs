@@ -17,7 +17,7 @@ struct Sale {
     double_charged: i64,
 }
 
-/// Builds an audit with these counts. Invariant I2 is about seats, I4 about money, and the made-up I99 about
+/// Builds an audit with these counts. Invariant I2 is about seats, I4 about money, and I12 about
 /// both. An *unsettled* event has purchases in progress, so without damage its verdict is "unknown".
 fn audit_of(Sale { sold, oversold, double_charged }: Sale, is_unsettled: bool) -> AuditReport {
     let outcome = |damage: i64| if damage > 0 { Outcome::Fail } else { Outcome::Pass };
@@ -25,9 +25,7 @@ fn audit_of(Sale { sold, oversold, double_charged }: Sale, is_unsettled: bool) -
         outcome(oversold + double_charged).max(if is_unsettled { Outcome::Unknown } else { Outcome::Pass });
     let plan = correct_round(Strategy::Raft).plan;
     let mut audit = AuditReport { sold, oversold, double_charged, verdict, ..audit(&plan, 0) };
-    for (id, verdict) in
-        [(I2, outcome(oversold)), (I4, outcome(double_charged)), (Newer("I99".into()), verdict)]
-    {
+    for (id, verdict) in [(I2, outcome(oversold)), (I4, outcome(double_charged)), (I12, verdict)] {
         audit.invariants.insert(id, Invariant { verdict, detail: String::new() });
     }
     audit

@@ -125,7 +125,7 @@ fn missing_evidence_of_the_election_is_unknown_and_hides_no_damage() {
 fn an_invariant_violation_during_an_election_fails() {
     for (seed, name) in (0..SEEDS).zip(AUDITED.iter().cycle()) {
         let Sale { mut evidence, timeline, .. } = correct_sale(seed);
-        violate_invariant(&mut evidence, name.clone());
+        violate_invariant(&mut evidence, *name);
         assert_eq!(failover(&evidence, &timeline).verdict, Verdict::Fail, "seed {seed}");
     }
 }

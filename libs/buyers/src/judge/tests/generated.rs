@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::*;
 use crate::LockCounters;
 use crate::Verdict::{Damage, Fail, Pass, Unknown, Untested};
-use crate::judge::checks::unknown;
+use crate::judge::invariants::unknown;
 
 const SEEDS: u64 = 4000;
 /// The protections that an experiment compares. Each is the name of a strategy and of a charge strategy.
@@ -23,8 +23,8 @@ enum Flaw {
     None,
     /// The anomaly that the race causes: an oversold seat or a double charge.
     Damage,
-    /// An invariant that only a newer audit checks is violated.
-    NewInvariantViolated,
+    /// An invariant that a round does not need from its audit is violated.
+    OtherInvariantViolated,
     NothingSold,
     /// The requests that should compete came one after the other, while others overlapped.
     NoOverlap,
@@ -36,7 +36,7 @@ enum Flaw {
 const FLAWS: [Flaw; 8] = [
     Flaw::None,
     Flaw::Damage,
-    Flaw::NewInvariantViolated,
+    Flaw::OtherInvariantViolated,
     Flaw::NothingSold,
     Flaw::NoOverlap,
     Flaw::AuditMissing,
@@ -105,8 +105,8 @@ fn random_audits(rng: &mut StdRng, plan: &Plan, race: &Race, flaw: Flaw) -> Vec<
     let raced_invariant = if matches!(race, Race::DoubleClick | Race::DuplicatePayment) { I4 } else { I2 };
     let (name, result) = match flaw {
         Flaw::Damage => (raced_invariant, fail("broken".into())),
-        Flaw::NewInvariantViolated => (Newer("I99".into()), fail("broken".into())),
-        Flaw::InvariantUnknown => (AUDITED.choose(rng).expect("a name").clone(), unknown("moving".into())),
+        Flaw::OtherInvariantViolated => (I12, fail("broken".into())),
+        Flaw::InvariantUnknown => (*AUDITED.choose(rng).expect("a name"), unknown("moving".into())),
         _ => return audits,
     };
     audits[flawed_event].invariants.insert(name, result);
@@ -139,8 +139,8 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
 
         let is_guaranteed = side == "raft" || (side == "raft-unfenced" && !is_paused);
         let expected = match flaw {
-            Flaw::Damage | Flaw::NewInvariantViolated if is_guaranteed => Fail,
-            Flaw::Damage | Flaw::NewInvariantViolated => Damage,
+            Flaw::Damage | Flaw::OtherInvariantViolated if is_guaranteed => Fail,
+            Flaw::Damage | Flaw::OtherInvariantViolated => Damage,
             Flaw::NoOverlap if is_paused => Unknown,
             // The shop's own repeats need no overlap between buyers.
             Flaw::NoOverlap if !matches!(race, Race::DuplicatePayment) => Untested,

@@ -34,7 +34,7 @@ fn the_verdict_on_the_lock_alone_depends_on_whether_a_holder_lost_its_lock() {
             }));
 
             assert_eq!(round(&evidence).verdict, if_clean, "{service}, {lost:?}, {effect:?}");
-            violate_invariant(&mut evidence, invariant.clone());
+            violate_invariant(&mut evidence, invariant);
             let report = round(&evidence);
             assert_eq!(report.verdict, if_damaged, "{service}, {lost:?}, {effect:?}");
             assert_eq!(report.reason.contains("/metrics"), if_damaged == Unknown, "{}", report.reason);

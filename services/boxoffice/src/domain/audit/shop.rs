@@ -79,7 +79,7 @@ impl ShopAudit {
         let events = self.reports.len();
         for (name, findings) in self.findings_by_invariant() {
             let pass_detail = format!("satisfied in {}", plural(events, "event"));
-            invariants.insert(name.clone(), findings.verdict(pass_detail));
+            invariants.insert(*name, findings.verdict(pass_detail));
         }
 
         let failed = self.reports.iter().filter(|report| report.verdict == Verdict::Fail);

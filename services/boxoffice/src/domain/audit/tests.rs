@@ -323,7 +323,7 @@ fn a_pending_purchase_makes_its_invariants_unknown() {
     purchase.created_at = now() - TimeDelta::days(1);
 
     for name in [I2, I3, I6, I11] {
-        assert_eq!(verdict(&records, name.clone()), Verdict::Unknown, "{name}");
+        assert_eq!(verdict(&records, name), Verdict::Unknown, "{name}");
     }
     assert_eq!(verdict(&records, I1), Verdict::Pass);
 }
@@ -479,7 +479,7 @@ proptest! {
         inventory.event.sold += 1;
 
         for name in [I1, I2, I7] {
-            prop_assert_eq!(verdict(&records, name.clone()), Verdict::Fail, "{}", name);
+            prop_assert_eq!(verdict(&records, name), Verdict::Fail, "{}", name);
         }
     }
 }

@@ -41,7 +41,7 @@ fn a_purchase_in_progress_may_reserve_seats_and_money() {
     add_pending_purchase(&mut records, 2);
 
     for (name, expected) in [(I1, Verdict::Pass), (I3, Verdict::Unknown), (I7, Verdict::Pass)] {
-        assert_eq!(verdict(&records, name.clone()), expected, "{name}");
+        assert_eq!(verdict(&records, name), expected, "{name}");
     }
 }
 
