@@ -65,6 +65,9 @@ pub(crate) enum Command {
     ///
     /// The command receives LOCK_NAME and LOCK_FENCING_TOKEN in its environment. If the lock is lost, the
     /// command is terminated.
+    ///
+    /// A lock prevents overlap, not repetition. For a job that must run only once, see
+    /// lock-cluster/README.md#run-a-job-once-a-day
     #[command(after_help = EXIT_CODES)]
     Lock(LockArgs),
     /// List locks that have a holder or waiters

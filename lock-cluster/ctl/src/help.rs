@@ -15,7 +15,7 @@ pub(crate) const HELP: Help = Help {
         Summary {
             command: "lockctl",
             flags: &[URL_FLAG, JSON_FLAG],
-            examples: &["lockctl lock nightly -- ./backup.sh"],
+            examples: &["lockctl lock deploy -- ./deploy.sh"],
         },
         Summary {
             command: "lockctl lock",
@@ -24,7 +24,7 @@ pub(crate) const HELP: Help = Help {
                 ("--ttl TIME", "Lock expiry after the last keep-alive"),
                 URL_FLAG,
             ],
-            examples: &["lockctl lock nightly --wait 30s -- ./backup.sh"],
+            examples: &["lockctl lock deploy --wait 30s -- ./deploy.sh"],
         },
         Summary {
             command: "lockctl list",
@@ -44,7 +44,7 @@ pub(crate) const HELP: Help = Help {
                 TOKEN_FLAG,
                 URL_FLAG,
             ],
-            examples: &["lockctl break nightly --fencing-token 17 --token-file admin-token"],
+            examples: &["lockctl break deploy --fencing-token 17 --token-file admin-token"],
         },
         Summary { command: "lockctl status", flags: &[URL_FLAG, JSON_FLAG], examples: &[] },
         Summary {

@@ -1,10 +1,10 @@
 //! `lockctl`: uses and administers the lock cluster from a shell.
 //!
 //! ```text
-//! lockctl lock backup/nightly --wait 30s -- ./backup.sh    # run it while holding the lock
+//! lockctl lock deploy/shop --wait 30s -- ./deploy.sh       # run it while holding the lock
 //! lockctl list                                             # holders and waiters
-//! lockctl show backup/nightly
-//! lockctl break backup/nightly --fencing-token 17          # take it from that holder
+//! lockctl show deploy/shop
+//! lockctl break deploy/shop --fencing-token 17             # take it from that holder
 //! lockctl status                                           # can the cluster grant locks?
 //! lockctl members list|add|promote|remove
 //! lockctl backup FILE                                      # the last fencing token
