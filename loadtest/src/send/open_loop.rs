@@ -54,3 +54,29 @@ impl OpenLoop {
         self.queue.lock().await.1
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use buyers::{Plan, RunId};
+    use testkit::{DEADLINE, eventually};
+    use ticketing_types::Strategy;
+
+    use super::*;
+    use crate::cli::Carts;
+
+    /// A busy machine delays some buyers. Only a defect delays all of them, or sends one early.
+    #[tokio::test]
+    async fn a_buyer_is_handed_out_at_its_arrival() {
+        let plan = Plan::new(RunId::named("a"), Strategy::Raft);
+        let arrivals = Arrivals::new(&plan, Carts { min: 1, max: 1 }, 5, Some(2 * DEADLINE));
+        let open_loop = OpenLoop::new(arrivals, 1, Lateness::default());
+        let start = Instant::now();
+
+        eventually(DEADLINE, "a buyer who is on time", async || {
+            let (_, planned) = open_loop.next(start).await.expect("a buyer");
+            let delay = Instant::now().checked_duration_since(planned).expect("no buyer is early");
+            (delay < Duration::from_millis(10)).then_some(())
+        })
+        .await;
+    }
+}

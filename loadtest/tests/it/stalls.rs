@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
-use testkit::{DEADLINE, RETRY_AFTER, StallWatch, eventually, repeat_until, report_retry};
+use testkit::{DEADLINE, RETRY_AFTER, StallWatch, repeat_until};
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use tokio::process::Command;
 
@@ -16,34 +16,8 @@ use crate::{exit, has_phrase, run, spawn_server};
 
 /// Like [`run`], but repeats a sale or a comparison in which a stall kept the buyers from competing.
 pub(crate) async fn repeat_until_contested(command: &mut Command) -> (Option<i32>, String) {
-    repeat_run_until_contested(async || run(command).await).await
-}
-
-/// Like [`repeat_until_contested`], for a sale with a rate. Also repeats it until the load test has sent its
-/// buyers on time.
-///
-/// A busy machine makes them 10 ms late, which is far less than a stall. A shop that hangs cannot, because
-/// waiting for the shop counts as latency.
-pub(crate) async fn repeat_until_on_time(command: &mut Command) -> (Option<i32>, String) {
-    repeat_run_until_contested(async || {
-        eventually(DEADLINE, "the buyers are on time", async || {
-            let (status, output) = run(command).await;
-            if status != Some(exit::VIOLATION) && has_phrase(&output, "the load test could not keep up") {
-                report_retry("because the load test sent its buyers late");
-                return None;
-            }
-            Some((status, output))
-        })
-        .await
-    })
-    .await
-}
-
-async fn repeat_run_until_contested(
-    mut run: impl AsyncFnMut() -> (Option<i32>, String),
-) -> (Option<i32>, String) {
     repeat_until("buyers compete", async || {
-        let (status, output) = run().await;
+        let (status, output) = run(command).await;
         let had_no_contest = has_phrase(&output, "competed for the last seat of 0 of")
             || has_phrase(&output, "so nothing was tested")
             || has_phrase(&output, "no two buyers wanted a last seat")

@@ -1,8 +1,8 @@
 //! Retries a request or a scenario. Blind retries would hide a shop that hangs intermittently, so only two
 //! reasons are allowed:
 //!
-//! * **The machine stalled**, as measured by [`StallWatch`] or shown by a late load generator. A slow
-//!   response is not enough. Each such retry prints a `REPEATED` line, even if the test passes.
+//! * **The machine stalled**, as measured by [`StallWatch`]. A slow response is not enough. Each such retry
+//!   prints a `REPEATED` line, even if the test passes.
 //! * **The test provoked the response**, for example with a very short timeout. These retries are expected,
 //!   so they appear only in the test's captured output.
 
@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use reqwest::RequestBuilder;
 
-use crate::skip::announce;
 use crate::{DEADLINE, Reply, StallWatch, send};
 
 /// Ensures that a persistent error still fails the test on a machine that stalls constantly.
@@ -74,11 +73,6 @@ impl Retries {
 /// If the premise was false without a stall, or in each of five attempts.
 pub async fn repeat_until<T>(premise: &str, scenario: impl AsyncFnMut() -> Option<T>) -> T {
     Retries::start().repeat_until(premise, scenario).await
-}
-
-/// Prints the `REPEATED` line of a retry for which a test has its own evidence of a busy machine.
-pub fn report_retry(reason: &str) {
-    announce("REPEATED", reason);
 }
 
 /// Sends a request to a shop service, and retries if a stall made one of its dependencies time out. The

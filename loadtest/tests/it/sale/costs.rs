@@ -8,7 +8,7 @@ use axum::extract::Request;
 use serde_json::Value;
 
 use crate::proxy::forward;
-use crate::stalls::repeat_until_on_time;
+use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, exit, for_each_concurrent, has_phrase, has_row, loadtest, real_shop, spawn_server};
 
@@ -16,8 +16,14 @@ fn read(dir: &Path, name: &str) -> String {
     std::fs::read_to_string(dir.join(name)).unwrap()
 }
 
-#[thorough::only]
+/// Returns the exit status that a sale with a rate must have. A busy machine can delay its buyers, which adds
+/// one unknown check, and changes none of the others.
+fn unless_late(status: i32, output: &str) -> Option<i32> {
+    Some(if has_phrase(output, "the load test could not keep up") { exit::UNKNOWN } else { status })
+}
+
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_strategy_gets_the_same_buyers_and_one_row_in_each_report() {
     let shop = real_shop().await;
     let url = shop.shop.base();
@@ -31,13 +37,16 @@ async fn each_strategy_gets_the_same_buyers_and_one_row_in_each_report() {
         "sale --strategies none,raft,row --rounds 2 --rate 10 --quantity 1-4 --events 1 --seats 12 \
          --threshold p99<50 --report-file c.md --report-file c.json --report-file c.html --target {url}"
     );
-    let (status, output) = repeat_until_on_time(&mut command(&args, dir.path())).await;
+    let (status, output) = repeat_until_contested(&mut command(&args, dir.path())).await;
 
-    assert_eq!(status, Some(exit::THRESHOLD_MISSED));
+    assert_eq!(status, unless_late(exit::THRESHOLD_MISSED, &output));
     let report: Value = read(dir.path(), "c.json").parse().unwrap();
     let checks = report["result"]["checks"].as_array().unwrap();
     let verdicts: Vec<_> = checks.iter().map(|check| check["verdict"].as_str().unwrap()).collect();
-    assert_eq!(verdicts, ["damage", "damage", "fail", "pass", "skipped"], "each threshold, then its audit");
+    let late_check = (status == Some(exit::UNKNOWN)).then_some("unknown");
+    let expected: Vec<_> =
+        ["damage", "damage", "fail", "pass", "skipped"].into_iter().chain(late_check).collect();
+    assert_eq!(verdicts, expected, "each threshold, then its audit");
     let timed_buyers = |side: usize| -> Vec<_> {
         let rounds = report["strategies"][side]["rounds"].as_array().unwrap();
         rounds.iter().map(|round| &round["timed_buyers"]).collect()
@@ -60,14 +69,14 @@ async fn the_last_cart_gets_a_rival_even_at_a_low_rate() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("s.toml"), "rate = 5\nquantity = '2-3'").unwrap();
     let args = format!("sale --script s.toml --events 1 --seats 7 --target {}", shop.shop.base());
-    let (status, output) = repeat_until_on_time(&mut command(&args, dir.path())).await;
+    let (status, output) = repeat_until_contested(&mut command(&args, dir.path())).await;
 
-    assert_eq!(status, Some(exit::OK));
+    assert_eq!(status, unless_late(exit::OK, &output));
     assert!(has_row(&output, "pass raft"));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_frozen_shop_does_not_slow_the_arrivals_and_misses_its_threshold() {
     let toy = ToyShop::start(None).await;
     let shop_url = toy.base().to_owned();
@@ -88,14 +97,18 @@ async fn a_frozen_shop_does_not_slow_the_arrivals_and_misses_its_threshold() {
     .await;
 
     let dir = tempfile::tempdir().unwrap();
-    let args = format!("sale --rate 20 --events 1 --seats 30 --threshold p99<250 --target {proxy}");
-    let (status, output) = repeat_until_on_time(&mut command(&args, dir.path())).await;
-    assert_eq!(status, Some(exit::THRESHOLD_MISSED));
+    let args = format!(
+        "sale --rate 20 --events 1 --seats 30 --threshold p99<250 --report-file s.json --target {proxy}"
+    );
+    let (status, output) = repeat_until_contested(&mut command(&args, dir.path())).await;
+    assert_eq!(status, unless_late(exit::THRESHOLD_MISSED, &output));
+    let report: Value = read(dir.path(), "s.json").parse().unwrap();
+    assert_eq!(report["result"]["checks"][0]["verdict"], "fail", "the threshold");
     assert!(has_row(&output, "pass raft 30 0"));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_strategy_that_breaks_its_guarantee_fails_the_table() {
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
     let dir = tempfile::tempdir().unwrap();
@@ -143,8 +156,8 @@ async fn flags_that_contradict_each_other_are_rejected() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_a_failed_run_keeps_its_databases() {
     let Some(server) = testkit_db::own_postgres().await else { return };
     let dir = tempfile::tempdir().unwrap();
