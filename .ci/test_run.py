@@ -60,7 +60,7 @@ class Sizes(unittest.TestCase):
             run = subprocess.run([scripts / "run", *arguments], env=env, capture_output=True, text=True)
             return set(run.stdout.split()) if run.returncode == 1 else None
 
-    def test_a_submission_does_not_compile_the_thorough_tests(self):
+    def test_a_submission_does_not_run_the_thorough_tests(self):
         self.assertEqual(self.chosen(), self.ALWAYS | {"THOROUGH=", "quick", "safety"})
 
     def test_the_thorough_run_replaces_the_smaller_ones(self):

@@ -69,8 +69,8 @@ async fn assert_lock_alone_fails(service: &str, experiment: &str, damage: &str) 
     shop
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_lock_alone_fails_in_inventory_if_its_instances_lock_in_different_clusters() {
     let shop = assert_lock_alone_fails("inventory", "last-tickets", "oversold").await;
     let lock_and_check = &read_side(shop.folder.path(), 0, "raft")["rounds"][0];
@@ -80,20 +80,20 @@ async fn the_lock_alone_fails_in_inventory_if_its_instances_lock_in_different_cl
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_lock_alone_fails_in_checkout_if_its_instances_lock_in_different_clusters() {
     assert_lock_alone_fails("checkout", "double-click", "double_charged").await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_lock_alone_fails_in_billing_if_its_instances_lock_in_different_clusters() {
     assert_lock_alone_fails("billing", "delivered-twice", "double_charged").await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
     let shop = MultiProcessShop::start(|service, _, clusters| match service {
         "billing" => "--enable-faults".to_owned(),
@@ -107,8 +107,8 @@ async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
     assert!(output.contains("did not use the charge strategy raft-unfenced"));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     let shop = MultiProcessShop::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
     let (status, output) = shop.compare("--experiments delivered-twice,paused-holder,leader-fails").await;
@@ -119,8 +119,8 @@ async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     assert!(!output.contains("did not respond"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_instance_that_has_stopped_is_named() {
     let mut shop = MultiProcessShop::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
     // The last program is the front door, and the one before it an instance of checkout.

@@ -7,8 +7,8 @@ use crate::{exit, for_each_concurrent, has_phrase, has_row, loadtest, read_repor
 
 const QUICK_TRAFFIC: &str = "compare --experiments traffic --quick --rates 100";
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn traffic_fails_if_the_lock_is_broken_and_is_unknown_if_the_shop_does_not_keep_up() {
     // (defect, exit status, verdict)
     let cases =
@@ -49,8 +49,8 @@ async fn a_flag_that_traffic_does_not_use_is_refused_before_a_report_is_replaced
     assert!(!dir.path().join("report.json").exists());
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_real_shop_oversells_events_only_without_the_lock() {
     let dir = tempfile::tempdir().unwrap();
     // An event's 25 buyers arrive within 240 ms, so with this delay their purchases must overlap.

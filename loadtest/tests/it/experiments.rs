@@ -51,8 +51,8 @@ fn has_unserved_buyers(report: &serde_json::Value) -> bool {
 }
 
 /// No delay widens the double-charge races here: a comparison must reproduce them unaided.
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     let dir = tempfile::tempdir().unwrap();
     let args = "compare --experiments last-tickets,double-click,delivered-twice,lost-reply,paused-holder \

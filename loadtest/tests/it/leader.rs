@@ -51,8 +51,8 @@ async fn wait_for_network(shop: &Shop, expected: Network) {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconnected() {
     let target = crate::real_shop().await;
     let args =
@@ -117,8 +117,8 @@ async fn late_topology_proxy(shop: &Shop) -> String {
     spawn_server(Router::new().fallback(handler)).await
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_session_that_ends_during_the_election_leaves_the_held_lock_untested() {
     let mut command = testkit::command(testkit::binary("last-ticket"));
     command.args(["--session-ttl-ms", &SHORT_TTL.as_millis().to_string()]);
@@ -180,8 +180,8 @@ async fn holder_token(shop: &Shop, lock_path: &str) -> Option<u64> {
     lock["holder"]["fencing_token"].as_u64()
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_comparison_that_is_killed_leaves_no_member_cut_off() {
     let (target, args) = start_shop().await;
     let dir = tempfile::tempdir().unwrap();

@@ -204,8 +204,8 @@ async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
     assert!(dir.path().join("sale.html").exists());
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sale_prints_the_metrics_of_goose_once_unless_an_option_says_otherwise() {
     const METRICS: &str = "PER REQUEST METRICS";
     let toy = ToyShop::start(None).await;

@@ -52,8 +52,8 @@ async fn with_closed_outputs_a_comparison_writes_its_report_and_gives_its_status
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn with_closed_outputs_a_sale_gives_its_status() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();
@@ -64,8 +64,8 @@ async fn with_closed_outputs_a_sale_gives_its_status() {
     assert_eq!(end_of(process, None).await.status.code(), Some(exit::THRESHOLD_MISSED));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn with_stalled_outputs_a_comparison_writes_its_report_and_waits_for_the_reader_or_a_signal() {
     let compare = async |signal: Option<&str>| {
         let toy = ToyShop::start(None).await;
@@ -100,8 +100,10 @@ async fn with_stalled_outputs_a_comparison_writes_its_report_and_waits_for_the_r
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 async fn a_summary_on_a_full_disk_fails_the_run() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/dev/full");
+    }
     let dir = tempfile::tempdir().unwrap();
     write_script(dir.path(), 0);
     let finished = end_of(spawn("run log.js", dir.path(), full_disk(), Stdio::piped()), None).await;
@@ -109,8 +111,8 @@ async fn a_summary_on_a_full_disk_fails_the_run() {
     assert!(String::from_utf8_lossy(&finished.stderr).contains("No space left"), "{finished:?}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_slow_reader_gets_every_line() {
     let dir = tempfile::tempdir().unwrap();
     write_script(dir.path(), 1_000);
@@ -127,8 +129,8 @@ async fn a_slow_reader_gets_every_line() {
     assert!(end_of(process, None).await.status.success());
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_line_is_written_or_counted_as_dropped() {
     let dir = tempfile::tempdir().unwrap();
     write_script(dir.path(), 10_000);

@@ -43,8 +43,8 @@ async fn a_shop_that_does_not_name_its_profile_is_unknown() {
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn throughput_names_the_profile_of_each_side() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();
@@ -56,8 +56,8 @@ async fn throughput_names_the_profile_of_each_side() {
     assert!(are_listed(&output, &format!("this unknown, against {}", current())));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn throughput_starts_a_new_shop_per_round_and_shows_an_error_margin() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();

@@ -121,8 +121,8 @@ async fn an_error_of_goose_names_the_flags() {
     assert!(!output.contains("InvalidOption"));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_variable_of_another_project_is_named_or_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let port = testkit::free_ports(1)[0];

@@ -41,8 +41,8 @@ async fn a_correct_shop_passes_only_if_its_buyers_compete() {
     verify(&table, async |entry, situation| execute(target.shop.base(), entry, situation).await).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_lock_alone_fails_if_it_does_not_exclude_the_other_instance() {
     let flags = |_: &str, index: usize, clusters: &[String]| {
         format!("--enable-faults --lock-urls {}", clusters[index])
@@ -53,8 +53,8 @@ async fn the_lock_alone_fails_if_it_does_not_exclude_the_other_instance() {
     verify(&table, async |entry, situation| execute(&shop.front_door_url, entry, situation).await).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_lock_alone_does_not_fail_if_its_holder_is_frozen_beyond_its_ttl() {
     let shop = MultiProcessShop::start(|service, index, clusters| {
         let own_flags = match service {

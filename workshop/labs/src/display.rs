@@ -64,8 +64,8 @@ impl Display {
         self.put("/v1/lab", &lab).await
     }
 
-    /// Keeps sending the open question, so that it returns after a restart of the shop. Ends once the presenter
-    /// has cleared or replaced it.
+    /// Keeps sending the open question, so that it returns after a restart of the shop. Ends once the
+    /// presenter has cleared or replaced it.
     pub(crate) async fn repeat_question(&self) {
         let Some(lab) = self.question.lock().await.open_vote.clone() else { return };
         loop {

@@ -39,8 +39,8 @@ async fn wait_for_blocked_sessions(url: &str, count: usize) {
     eventually(DEADLINE, &format!("{count} waiting sessions"), has_count).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn callers_that_give_up_behind_a_locked_table_cause_no_further_sessions() {
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(database.url()).await;
@@ -117,8 +117,8 @@ async fn a_waiting_session_ends_with_its_socket() {
     wait_for_blocked_sessions(database.url(), 0).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn connections_that_die_silently_during_abandoned_reads_are_replaced() {
     let Some(database) = testkit::postgres().await else { return };
     let relay = Relay::start("127.0.0.1:0", address_of(&database)).await.unwrap();

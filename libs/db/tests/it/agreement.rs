@@ -6,8 +6,8 @@ use testkit::{DEADLINE, eventually};
 
 use crate::support::connect;
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_refused_instance_lets_the_running_one_take_its_lock_again() {
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(database.url()).await;

@@ -4,8 +4,8 @@ use service_db::per_service_url;
 
 use crate::support::{NewAccount, connect, open_error, owners, suggested_sql};
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_stray_slash_or_space_leads_to_the_same_data_or_to_a_refusal() {
     let Some(server) = testkit::postgres().await else { return };
     let url = |suffix: &str| per_service_url(&format!("{}{suffix}", server.url()), "billing");

@@ -86,8 +86,8 @@ async fn a_session_that_was_idle_for_too_long_is_replaced() {
     assert_recovers_from(&db, let_sessions_expire).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_connection_that_a_proxy_has_closed_or_forgotten_is_replaced() {
     let check = async |cut, idle| {
         let Some(database) = testkit::postgres().await else { return };
@@ -186,8 +186,8 @@ async fn a_database_with_a_full_disk_is_not_ready_until_a_write_succeeds() {
     db.ping().await.unwrap();
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn of_several_hosts_the_one_that_accepts_writes_is_used_also_after_a_failover() {
     const PORT: &str = "select inet_server_port()";
     let (Some(first), Some(second)) = tokio::join!(testkit::own_postgres(), testkit::own_postgres()) else {
@@ -220,8 +220,8 @@ async fn of_several_hosts_the_one_that_accepts_writes_is_used_also_after_a_failo
     db.ping().await.unwrap();
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
     let Some(database) = testkit::own_postgres().await else { return };
     connect(database.url()).await.close().await;
@@ -251,8 +251,8 @@ async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
 }
 
 /// Slow, because the readiness check fails only after its real timeout.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_server_whose_commits_wait_for_a_standby_is_not_ready() {
     let Some(database) = testkit::own_postgres().await else { return };
     let db = connect(database.url()).await;

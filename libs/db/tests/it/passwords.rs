@@ -88,8 +88,8 @@ fn a_url_is_shown_without_its_password() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn no_refusal_of_a_url_shows_its_password() {
     for seed in 0..100 {
         for url in urls_with(&random_password(seed)) {

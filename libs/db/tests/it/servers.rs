@@ -20,8 +20,8 @@ const CREATE_CERTIFICATE: &str = "copy (select where false) to program \
     -subj /CN=localhost -addext subjectAltName=DNS:localhost \
     -addext basicConstraints=critical,CA:FALSE -keyout server.key -out server.crt'";
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_url_can_require_tls() {
     let (Some(server), Some(openssl)) = (testkit::own_postgres().await, Tool::OPENSSL.find()) else { return };
     if std::env::home_dir().is_some_and(|home| home.join(".postgresql/root.crt").exists()) {
@@ -160,8 +160,8 @@ async fn assert_x509_v1_is_refused_with_working_remedies(server: &TestDb) {
     eventually(DEADLINE, "a connection", async || Db::check(server.url(), MIGRATIONS).await.ok()).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_role_without_createdb_learns_what_to_ask_for_and_then_works() {
     let Some(db) = testkit::own_postgres().await else { return };
     db.administer(&["create role modest login"]).await;
@@ -174,8 +174,8 @@ async fn a_role_without_createdb_learns_what_to_ask_for_and_then_works() {
     NewAccount::new("ana", 1).insert(&connect(&url).await).await.unwrap();
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_role_with_only_createdb_drops_its_database_despite_its_sessions_and_autovacuum() {
     const VACUUMS: &str =
         "select exists (select from pg_stat_progress_vacuum where datname = current_database())";
@@ -274,8 +274,8 @@ fn pgbouncer_config(
     )
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_database_is_created_in_utf8_also_on_a_latin1_server_and_without_the_database_postgres() {
     let Some(db) = testkit::own_postgres().await else { return };
     // As after `initdb --encoding LATIN1`.

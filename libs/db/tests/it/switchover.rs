@@ -6,8 +6,8 @@ use tokio::sync::Barrier;
 
 use crate::support::{NewAccount, address_of, connect, owners, query_text};
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
     let (Some(old_primary), Some(new_primary)) =
         tokio::join!(testkit::own_postgres(), testkit::own_postgres())

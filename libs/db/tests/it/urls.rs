@@ -190,8 +190,8 @@ async fn psql_and_shop(url: &str, has_live_host: bool) -> [Result<String, String
     .await
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     // Some of the URLs leave out what these variables would add.
     if !testkit::shell_lacks(&["PGAPPNAME", "PGDATABASE", "PGPASSWORD"]) {

@@ -147,22 +147,22 @@ macro_rules! contract {
 contract! {
     raft_keeps_the_contract_of_a_lock: Raft
     // `cluster.rs` tests how these two differ from `raft`.
-    #[thorough::only]
+    #[ignore = "slow"]
     raft_early_keeps_the_contract_of_a_lock_until_the_write: RaftEarly
-    #[thorough::only]
+    #[ignore = "slow"]
     raft_global_keeps_the_contract_of_a_lock: RaftGlobal
     row_keeps_the_contract_of_a_lock: Row
     advisory_keeps_the_contract_of_a_lock: Advisory
     redis_keeps_the_contract_of_a_lock: Redis
-    #[thorough::only]
+    #[ignore = "slow"]
     redis_checked_keeps_the_contract_of_a_lock: RedisChecked
     etcd_keeps_the_contract_of_a_lock: Etcd
     consul_keeps_the_contract_of_a_lock: Consul
 }
 
 /// A separate test, because Consul needs up to 20 seconds to end a session.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_crashed_holder_loses_its_lock_in_consul() {
     let Some(fixture) = Fixture::start(Strategy::Consul).await else { return };
     a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&fixture).await;
@@ -327,8 +327,8 @@ async fn a_holder_whose_session_consul_has_ended_releases_nothing(fixture: &Fixt
     assert!(fixture.enter(&instance_1, &["a"], 3 * SHORT_WAIT).await.is_err());
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_paused_holder_of_a_row_does_not_block_the_queue_of_its_instance() {
     let Some(fixture) = Fixture::start(Strategy::Row).await else { return };
     let guards = fixture.guards(TTL_LONG).await;
@@ -337,8 +337,8 @@ async fn a_paused_holder_of_a_row_does_not_block_the_queue_of_its_instance() {
     drop(fixture.enter(&guards, &["a"], LONG_WAIT).await.expect("the database ends the idle transaction"));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn more_waiters_than_connections_wait_for_a_row_as_long_as_configured() {
     let Some(fixture) = Fixture::start(Strategy::Row).await else { return };
     let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;

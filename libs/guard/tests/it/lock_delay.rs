@@ -54,8 +54,8 @@ async fn a_request_waits_out_a_lock_delay_and_pauses_between_attempts() {
     assert!(attempts as f64 <= attempts_max, "{attempts} attempts");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_lock_delay_that_outlasts_the_wait_is_a_lock_wait_timeout() {
     let Some(server) = LockServer::start("consul").await else { return };
     let entered = enter_during_lock_delay(&server, "60s", Duration::from_secs(1)).await;

@@ -81,8 +81,8 @@ async fn after_its_connections_have_died_silently_at_most_two_requests_fail() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_slow_redis_gets_few_new_connections() {
     let Some(server) = LockServer::start("redis").await else { return };
     let (relay, guards) = guards_behind_relay(&server).await;
@@ -145,8 +145,8 @@ async fn the_connection_to_a_demoted_redis_primary_is_replaced_although_it_respo
     eventually(DEADLINE, "a lock from the new primary", acquire).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_rejected_redis_login_is_retried_only_after_the_reconnect_interval() {
     let Some(server) = LockServer::start("redis").await else { return };
     let relay = Relay::start("127.0.0.1:0", address_of(&server)).await.expect("a port");

@@ -18,7 +18,8 @@
 //! * [`Program`] runs a child process, and can pause, stop or kill it.
 //! * [`Tool`] finds a program such as k6 or Node, if its version is suitable.
 //! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
-//! * [`sample()`] picks a fixed subset of a test's cases, to keep `cargo test` quick.
+//! * [`sample()`] picks a fixed subset of a test's cases, to keep `cargo test` quick, and [`is_thorough`]
+//!   says whether to try them all.
 //! * [`WallClock`] shifts a program's system clock.
 //! * [`skip()`] reports that a test cannot run because a program is not installed.
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
@@ -40,6 +41,7 @@ mod sample;
 mod signals;
 mod skip;
 mod stalls;
+mod thorough;
 mod tools;
 mod wall_clock;
 
@@ -55,13 +57,12 @@ pub use oversized::oversized_server;
 pub use program::{Program, free_ports};
 pub use relay::{Cut, Relay};
 pub use reply::{Reply, http_client, send, try_send};
-pub use retry::{
-    RETRY_AFTER, Retries, repeat_until, report_retry, retry_provoked, send_retrying, send_with_retries,
-};
+pub use retry::{RETRY_AFTER, Retries, repeat_until, retry_provoked, send_retrying, send_with_retries};
 pub use sample::sample;
 pub use signals::{has_ended, signal};
 pub use skip::{shell_lacks, skip, skip_on_this_system};
 pub use stalls::StallWatch;
+pub use thorough::is_thorough;
 pub use tools::{Tool, python};
 pub use wall_clock::WallClock;
 

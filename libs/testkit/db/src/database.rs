@@ -157,7 +157,7 @@ pub async fn each_engine() -> Vec<TestDb> {
 /// }
 /// ```
 ///
-/// If the first line in the braces is `on_postgres: #[thorough::only];`, only the tests on PostgreSQL get
+/// If the first line in the braces is `on_postgres: #[ignore = "slow"];`, only the tests on PostgreSQL get
 /// that attribute.
 #[macro_export]
 macro_rules! for_each_engine {

@@ -23,8 +23,10 @@ async fn a_program_that_ends_early_fails_the_test_at_once() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_paused_program_continues() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let mut program = spawn_shell("trap 'exit 7' TERM; echo ready go; while :; do sleep 0.05; done");
     program.ready(DEADLINE).await;
 
@@ -43,8 +45,10 @@ async fn a_paused_program_continues() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_dropped_program_is_killed() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let program = spawn_shell("exec sleep 600");
     let stat_path = format!("/proc/{}/stat", program.pid().unwrap());
 

@@ -46,8 +46,8 @@ pub(super) async fn start_proxy(
     spawn_server(axum::Router::new().fallback(forward)).await
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sale_report_shows_a_missed_threshold_on_an_audit_count() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();
@@ -74,8 +74,8 @@ async fn a_sale_report_shows_a_missed_threshold_on_an_audit_count() {
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_report_of_a_comparison_shows_a_missed_latency() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();
@@ -121,8 +121,8 @@ async fn a_script_that_fails_without_a_threshold_has_no_green_report() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_missed_threshold_fails_an_unsafe_strategy_unless_there_is_damage() {
     let cases = [(None, "fail", exit::THRESHOLD_MISSED), (Some(Defect::SellsForever), "damage", exit::OK)];
     for_each_concurrent(cases, async |(defect, verdict, expected_status)| {
@@ -139,8 +139,8 @@ async fn a_missed_threshold_fails_an_unsafe_strategy_unless_there_is_damage() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sale_can_demand_that_there_are_no_errors() {
     let cases = [(None, exit::OK, "met"), (Some(Defect::IsBusyAtFirst), exit::UNKNOWN, "missed")];
     for_each_concurrent(cases, async |(defect, expected_status, outcome)| {

@@ -15,7 +15,9 @@ use crate::k6::echo_server;
 use crate::toy::{Defect, ToyShop};
 use crate::{exit, for_each_concurrent, is_burst_purchase, loadtest};
 
-const SEEDS: u64 = if thorough::enabled!() { 16 } else { 3 };
+fn seeds() -> u64 {
+    if testkit::is_thorough() { 16 } else { 3 }
+}
 
 /// A request name that HTML and Markdown must escape.
 const HOSTILE_NAME: &str = "<script>alert(1)</script> | `x`";
@@ -273,10 +275,10 @@ fn assert_reports_are_escaped_and_complete(dir: &Path) {
     assert_eq!(page.matches("d=\"\"").count(), 0, "no chart is empty");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_terminal_and_each_report_have_the_same_true_counts_rates_and_errors() {
-    tokio::join!(for_each_concurrent(0..SEEDS, check_sale), for_each_concurrent(0..SEEDS, check_script));
+    tokio::join!(for_each_concurrent(0..seeds(), check_sale), for_each_concurrent(0..seeds(), check_script));
 }
 
 #[tokio::test]
@@ -300,8 +302,8 @@ async fn exceptions_in_iterations_prevent_a_pass_but_not_the_status_0() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_script_does_not_pass_if_the_metrics_omit_a_request_that_was_never_answered() {
     // This server accepts connections, and never responds.
     let frozen = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -333,8 +335,8 @@ async fn a_script_does_not_pass_if_the_metrics_omit_a_request_that_was_never_ans
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_report_of_an_earlier_release_is_still_a_baseline_and_can_be_rendered() {
     // Imitate an earlier release's report by removing `figures`.
     let toy = ToyShop::start(None).await;

@@ -32,8 +32,8 @@ async fn start_non_shop() -> String {
     spawn_server(axum::Router::new()).await
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
     let toy = ToyShop::start(None).await;
     let dir = folder_with_script("");
@@ -123,8 +123,8 @@ async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_run_that_is_interrupted_or_killed_leaves_no_green_report() {
     // Each command ends with a flag that takes the shop's URL. `run` needs no shop, so it gets `--tag`.
     let sale = format!("sale --users 1 --run-time 10m --threshold oversold==0 {REPORTS} --target");
@@ -221,8 +221,8 @@ async fn a_mistyped_command_changes_no_file() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_report_that_is_also_the_baseline_keeps_its_figures_when_the_run_fails() {
     for_each_concurrent(["r.json", "r.json.gz"], async |name| {
         let toy = ToyShop::start(None).await;
@@ -249,8 +249,8 @@ async fn a_report_that_is_also_the_baseline_keeps_its_figures_when_the_run_fails
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_script_can_open_the_export_of_its_previous_run() {
     let dir = folder_with_script(
         "const before = JSON.parse(open('e.json')).metrics.iterations.count;
@@ -275,8 +275,8 @@ async fn a_script_can_open_the_export_of_its_previous_run() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_symlink_is_preserved_and_stdout_gets_exactly_one_report() {
     let dir = folder_with_script("export default () => {}; export const handleSummary = () => ({});");
     std::os::unix::fs::symlink("target.md", dir.path().join("link.md")).unwrap();
@@ -294,8 +294,10 @@ async fn a_symlink_is_preserved_and_stdout_gets_exactly_one_report() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 async fn a_report_that_cannot_be_written_fails_the_run_and_the_other_reports() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/dev/full");
+    }
     let dir = folder_with_script("export default () => {};");
     std::os::unix::fs::symlink("/dev/full", dir.path().join("full.md")).unwrap();
     let args = format!("run s.js --report-file full.md {REPORTS}");
@@ -304,8 +306,8 @@ async fn a_report_that_cannot_be_written_fails_the_run_and_the_other_reports() {
     assert_eq!(consistent_result(dir.path(), REPORT_FILES).result(), ("incomplete", Some(exit::K6_OTHER)));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn reports_without_a_path_get_a_new_folder_with_the_logs_of_their_run() {
     let toy = ToyShop::start(None).await;
     let dir = folder_with_script("");

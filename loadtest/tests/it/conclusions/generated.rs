@@ -11,7 +11,9 @@ use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, exit, for_each_concurrent, has_phrase, run};
 
-const SEEDS: u64 = if thorough::enabled!() { 16 } else { 2 };
+fn seeds() -> u64 {
+    if testkit::is_thorough() { 16 } else { 2 }
+}
 
 /// The `loadtest` command under test.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -233,6 +235,6 @@ fn assert_goose_thresholds_agree(report: &Value, reported: &ReportedResult) {
 #[tokio::test]
 async fn the_exit_status_the_terminal_and_each_report_agree() {
     let kinds = [Kind::Sale, Kind::Run, Kind::Compare, Kind::CompareScript];
-    for_each_concurrent((0..SEEDS).flat_map(|seed| kinds.map(|kind| Case::new(kind, seed))), Case::check)
+    for_each_concurrent((0..seeds()).flat_map(|seed| kinds.map(|kind| Case::new(kind, seed))), Case::check)
         .await;
 }

@@ -35,8 +35,8 @@ async fn a_proxy_prefix_may_have_the_name_of_a_page() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_purchase_may_take_longer_than_the_default_timeout() {
     let shop = mock_behind_prefix("/tickets", SLOW_PURCHASE).await;
     tokio::join!(assert_passes("last-ticket.js", &shop), assert_passes("double-click.js", &shop));

@@ -48,8 +48,8 @@ async fn create_event(shop: &Shop, id: &str, capacity: u32) {
     shop.create_event(&EventId::parse(id).unwrap(), id, capacity).await.unwrap();
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_event_that_existed_before_is_audited_and_its_earlier_damage_is_named_but_not_blamed() {
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
     create_event(&Shop::new(&toy.base()).unwrap(), "old", 5).await;
@@ -66,8 +66,8 @@ async fn an_event_that_existed_before_is_audited_and_its_earlier_damage_is_named
     assert!(has_phrase(&output, "before this run, the audit of old said fail, with 25 oversold"));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
     let target = crate::real_shop().await;
     let url = retrying_proxy(target.shop.base()).await;
@@ -103,8 +103,8 @@ async fn a_cart_that_is_charged_twice_counts_once() {
     assert!(has_phrase(&output, "the audit found damage: 2 extra charges."));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn purchases_that_are_turned_away_make_a_run_unknown() {
     let target = crate::real_shop().await;
     let url = retrying_proxy(target.shop.base()).await;
@@ -201,8 +201,8 @@ async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
     let target = crate::real_shop().await;
     let url = retrying_proxy(target.shop.base()).await;
@@ -234,8 +234,8 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_buyer_who_exceeds_the_limit_is_named_beside_the_wrong_stock() {
     let target = crate::real_shop().await;
     let url = retrying_proxy(target.shop.base()).await;
@@ -249,8 +249,8 @@ async fn a_buyer_who_exceeds_the_limit_is_named_beside_the_wrong_stock() {
     assert_eq!(output.matches("none: one-each: I1: ").count(), 1, "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_that_dies_is_named_as_the_cause_in_a_few_lines() {
     let target = crate::real_shop().await;
     let folder = write_script(

@@ -116,20 +116,20 @@ async fn assert_same_code(code: &str, server: &str, status: i32) {
         .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_same_requests_are_repeated_when_the_server_closes_a_kept_alive_connection() {
     assert_same_file("stale.js").await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn decompression_succeeds_and_fails_as_in_k6() {
     assert_same_file("encodings.js").await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_vu_has_its_own_connections() {
     let cases = ["", "noVUConnectionReuse: true", "noConnectionReuse: true"];
     for_each_concurrent(cases, async |option| {
@@ -215,10 +215,12 @@ async fn the_error_of_a_body_that_is_too_large_names_the_limit() {
     assert!(output.contains(" 0 1000 the body has more than 64 MiB"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
-#[cfg_attr(target_os = "macos", ignore = "needs SSL_CERT_FILE, and macOS uses its keychain")]
+#[ignore = "slow"]
 async fn a_certificate_needs_a_known_issuer_unless_the_option_accepts_any() {
+    if cfg!(target_os = "macos") {
+        return testkit::skip_on_this_system("SSL_CERT_FILE, and macOS uses its keychain");
+    }
     let folder = write_script("export default () => console.log('status', http.get(__ENV.URL).status);");
     let Some(TlsServer { url, .. }) = &TlsServer::start(folder.path()).await else { return };
 

@@ -65,8 +65,8 @@ async fn what_is_not_supported_is_named_with_file_and_line() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_script_that_exceeds_a_limit_ends_with_a_message() {
     let busy_limit = "--busy-limit 200ms";
     // (code, flags, exit status, message)

@@ -166,8 +166,8 @@ async fn typescript_is_refused_with_a_command() {
 }
 
 /// Needs access to the npm registry.
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_suggested_typescript_bundle_gives_the_same_verdict_as_k6() {
     let code = "import http from 'k6/http';
         import type { Options } from 'k6/options';

@@ -162,8 +162,8 @@ fn without_ids(line: &str) -> String {
     parts.fold(first, |line, part| format!("{line}/v1/audit/ID{}", &part[part.find('\'').unwrap()..]))
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_files_have_the_metrics_fields_tags_and_counts_of_k6() {
     let tags_script = write_script(TAGS_SCRIPT);
     let echo = echo_server().await;
@@ -193,8 +193,8 @@ async fn the_files_have_the_metrics_fields_tags_and_counts_of_k6() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn counts_and_percentiles_from_the_files_equal_those_of_the_summary() {
     let folder = write_script(
         "import { check } from 'k6'; import { Trend } from 'k6/metrics';
@@ -264,8 +264,8 @@ fn compute_stats(metric_type: &str, mut values: Vec<f64>) -> Vec<(&'static str, 
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_file_grows_during_the_test_and_is_whole_after_ctrl_c() {
     let folder =
         write_script("export const options = { duration: '10m' }; export default () => sleep(0.01);");
@@ -287,8 +287,8 @@ async fn a_file_grows_during_the_test_and_is_whole_after_ctrl_c() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_slow_reader_gets_each_sample_from_the_standard_output() {
     let folder = write_script(
         "import { Counter } from 'k6/metrics'; const own = new Counter('own'), text = 'x'.repeat(10000);
@@ -312,10 +312,12 @@ async fn a_slow_reader_gets_each_sample_from_the_standard_output() {
     assert!(end_of(process, None).await.status.success());
 }
 
-#[thorough::only]
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
+#[ignore = "slow"]
 async fn a_full_disk_fails_the_run_and_says_so() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/dev/full");
+    }
     // A short run fails at its end, and a long one stops early. A missed threshold must not hide the error.
     let cases = [
         ("", "json=/dev/full"),
@@ -337,8 +339,8 @@ async fn a_full_disk_fails_the_run_and_says_so() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_way_to_name_an_output_works_and_a_wrong_one_is_refused_before_the_first_iteration() {
     // Each command line has `Ok((file, part of its content))` or `Err(message)`.
     let cases = [

@@ -7,8 +7,8 @@ use crate::{closed_port, command, exit, for_each_concurrent, loadtest, run, spaw
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js");
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass() {
     let correct = ShopSpec { ids: Ids::Text, refusal: Refusal::OkInOtherWords, ..CORRECT };
     // (shop, value of `SOLD_TEXT`, exit status, message)
@@ -73,8 +73,8 @@ async fn the_buyers_of_the_rush_do_not_load_the_modules_of_the_other_steps() {
     assert_eq!(loaded, ["buyer"]);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_that_is_down_fails_also_under_k6() {
     let (_socket, url) = closed_port();
     let flags = format!("-e URL={url}/buy -e SEATS=2 -e BUYERS=3");
@@ -83,8 +83,8 @@ async fn a_shop_that_is_down_fails_also_under_k6() {
         .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn variables_set_the_body_and_the_headers_of_each_buyer() {
     // The same headers, as a JSON object, a JSON array, lines, and lines with escaped line breaks.
     let cases = [
@@ -117,8 +117,8 @@ async fn variables_set_the_body_and_the_headers_of_each_buyer() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_wrong_variable_is_named_and_nothing_is_bought() {
     let shop = Shop::start(ShopSpec { seats: 1, ..CORRECT }).await;
     let url = &shop.url;
@@ -145,8 +145,8 @@ async fn a_wrong_variable_is_named_and_nothing_is_bought() {
     assert!(shop.requests.lock().unwrap().is_empty());
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_command_for_our_shop_points_to_this_script_if_the_server_is_another_one() {
     let not_found = spawn_server(axum::Router::new()).await;
     let folder = super::write_script("");

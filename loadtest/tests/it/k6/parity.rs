@@ -123,14 +123,14 @@ async fn the_life_cycle_passes_the_same_data() {
     assert_same_file("life-cycle.js", exit::OK).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn modules_return_the_same_and_a_later_scenario_reuses_the_vu() {
     assert_same_file("modules.js", exit::OK).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn executors_start_drop_and_interrupt_the_same_iterations_against_a_slow_server() {
     assert_same_file("executors.js", exit::OK).await;
 }
@@ -144,8 +144,8 @@ async fn assert_same_options(iteration_s: f64, cases: &[(&str, &str, i32)]) {
 }
 
 /// An iteration is longer than the test, so each VU runs exactly one.
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn options_and_flags_with_a_duration_mean_the_same() {
     let cases = [
         ("vus: 2, duration: '3s'", "", exit::OK),
@@ -173,8 +173,8 @@ async fn options_and_flags_mean_the_same() {
     assert_same_options(0.0, &cases).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_test_ends_early_with_the_same_status() {
     let cases = [
         ("throw new Error('init');", exit::K6_SCRIPT),

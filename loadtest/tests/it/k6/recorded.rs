@@ -5,7 +5,7 @@
 //! a case, install k6 1.2, delete the file, and record all cases again:
 //!
 //! ```sh
-//! UPDATE_K6_RESULTS=1 THOROUGH=1 cargo test --workspace --test it k6::
+//! UPDATE_K6_RESULTS=1 THOROUGH=1 cargo test --workspace --test it k6:: -- --include-ignored
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ pub(super) async fn assert_like_k6(case: &str, ours: &Facts, run_k6: impl AsyncF
     let is_update = std::env::var_os("UPDATE_K6_RESULTS").is_some();
 
     let mut live = None;
-    if (is_update || thorough::enabled!())
+    if (is_update || testkit::is_thorough())
         && let Some(k6) = Tool::K6.find()
     {
         let mut k6 = testkit::command(k6);

@@ -116,8 +116,8 @@ async fn a_wrong_setting_ends_the_test_and_is_named() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
     let files = write_files(&[("s.js", "export default function () {}")]);
 
@@ -224,8 +224,8 @@ async fn the_line_of_a_metric_begins_with_its_name_also_if_it_has_a_threshold() 
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn without_a_summary_the_thresholds_still_count() {
     let code = "export const options = { thresholds: { iterations: ['count<1'] } };
         export default function () {}

@@ -29,8 +29,8 @@ const PLAIN_SCRIPT: &str = "
       if (__ENV.THROW) throw 1;
     };";
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
     let target = crate::real_shop().await;
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
@@ -51,7 +51,7 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
         ("double-click.js", real, "-e BUYERS=5", exit::OK, all_but_setup),
     ];
     // These cases take seconds, however fast the machine is.
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         let race = "-e BUYERS=12 -e SEATS=1 -e STRATEGY=none -e FAULT=inventory.critical-section=delay=2s";
         cases.extend([
             ("last-ticket.js", real, race, exit::K6_THRESHOLDS, thresholds),
@@ -79,7 +79,7 @@ async fn the_scripts_of_this_repository_report_their_checks_metrics_and_purchase
     let files = std::fs::read_dir(SCRIPTS).unwrap().map(|entry| entry.unwrap().path());
     assert_eq!(files.filter(|path| path.extension() == Some("js".as_ref())).count(), cases.len());
 
-    let count = if thorough::enabled!() { cases.len() } else { 2 };
+    let count = if testkit::is_thorough() { cases.len() } else { 2 };
     for_each_concurrent(cases.into_iter().take(count), async |(name, flags)| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
@@ -158,8 +158,8 @@ async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn many_buyers_lose_no_purchase_when_new_connections_are_closed() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();

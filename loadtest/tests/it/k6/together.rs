@@ -119,8 +119,8 @@ async fn the_wait_is_not_part_of_the_time_of_a_request() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_wait_is_not_part_of_the_timeout_of_a_request() {
     let code = "export default () => {
         sleep(6 * (__VU - 1));
@@ -232,8 +232,8 @@ async fn an_overlap_in_an_earlier_step_is_enough_but_one_in_setup_is_not() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn requests_still_waiting_when_their_scenario_ends_are_counted() {
     let code = "export default () => (__VU === 1 ? sleep(600) : send('buy', 'buy'));";
     // The VUs must reach their requests in this time, even if the machine stalls for 2 seconds.
@@ -241,8 +241,8 @@ async fn requests_still_waiting_when_their_scenario_ends_are_counted() {
     assert_eq!(run.summary["meeting_points"][0]["requests"], 3);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_arrival_rate_does_not_wait_for_its_idle_vus() {
     let scenario = "executor: 'constant-arrival-rate', maxDuration: undefined, rate: 2, duration: '1s', \
         preAllocatedVUs: 9";

@@ -63,8 +63,8 @@ async fn a_comparison_counts_the_unserved_buyers_of_each_side() {
     assert_eq!(first_screen.matches("10 buyers not served").count(), 2);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_last_line_of_a_pass_names_the_experiment_that_has_tested_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let args = "compare --quick --buyers 10 --experiments last-tickets,lost-reply";
@@ -72,8 +72,8 @@ async fn the_last_line_of_a_pass_names_the_experiment_that_has_tested_nothing() 
     assert_eq!(result_line(&output), "Result: PASS, exit status 0. Not tested: 10 buyers want 100 seats.");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_late_reply_is_not_blamed_on_the_lock_and_a_forgotten_fault_is_named() {
     let target = real_shop().await;
     let dir = tempfile::tempdir().unwrap();
@@ -180,8 +180,8 @@ async fn extra_charges_are_not_reported_as_a_number_of_cards() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn traffic_ends_with_one_reason_when_half_of_its_rates_are_unknown() {
     let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
     let dir = tempfile::tempdir().unwrap();
@@ -244,8 +244,8 @@ async fn a_database_that_cannot_be_opened_is_blamed_on_its_flag() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn none_of_our_scripts_passes_on_an_incomplete_audit() {
     let scripts = [
         ("double-click.js", "-e BUYERS=2"),

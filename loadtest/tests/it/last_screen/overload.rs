@@ -90,8 +90,8 @@ async fn buyers_honour_retry_after_and_the_summary_and_the_report_count_their_re
     assert_eq!(account["retried"], serde_json::json!({ "503 overloaded": 4 }));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_buyer_makes_one_last_attempt_when_retry_after_exceeds_the_budget() {
     let shop = SheddingShop::start(4, HOUR_S).await;
     let dir = tempfile::tempdir().unwrap();

@@ -33,8 +33,8 @@ async fn run_suggestion_from(
     repeat_until_contested(shell.env("LOADTEST_OUT", folder).env("LOADTEST_RATES", "1000")).await
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_sale_that_is_suggested_shows_what_it_promises() {
     // (first sale's flags, problem slug of its 503s, purpose of the suggestion, what the suggestion prints)
     let cases = [
@@ -85,8 +85,8 @@ async fn each_sale_that_is_suggested_shows_what_it_promises() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_comparison_of_another_size_keeps_its_strategies_and_tests_them() {
     // (first run's flags, problem slug of its 503s, purpose of the suggestion, row that it prints)
     let cases = [
@@ -106,8 +106,8 @@ async fn a_comparison_of_another_size_keeps_its_strategies_and_tests_them() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_traffic_that_a_comparison_suggests_keeps_the_earlier_reports() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();
@@ -121,8 +121,8 @@ async fn the_traffic_that_a_comparison_suggests_keeps_the_earlier_reports() {
     assert_eq!(read_report(&dir.path().join("traffic-2"))["experiments"][0]["name"], "traffic");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_shop_is_suggested_only_for_strategies_that_it_can_run() {
     let toy = ToyShop::start(Some(Defect::HasNoSuchStrategy)).await;
     let dir = tempfile::tempdir().unwrap();
@@ -137,8 +137,8 @@ async fn a_new_shop_is_suggested_only_for_strategies_that_it_can_run() {
     assert!(has_row(&run_suggestion(dir.path(), "To run them on a new shop").await.1, "pass atomic 3 0"));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_experiments_that_a_script_suggests_get_their_own_folder() {
     let proxy = ShopProxy::start(None).await;
     let dir = tempfile::tempdir().unwrap();

@@ -47,8 +47,8 @@ fn scripted_response(purchase: usize, rows: &[(usize, u16, &str)]) -> (u16, Stri
     (*status, (*body).to_owned())
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_response_that_matches_the_sold_text_counts_as_a_sale() {
     let both_texts = ["--sold-text=yours", "--refused-text=none remain"];
     // In these shops, some responses contain both texts.
@@ -83,8 +83,8 @@ async fn a_response_that_matches_the_sold_text_counts_as_a_sale() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_last_seat_is_contested_even_if_sale_messages_vary() {
     let responder: Responder = |n, _| {
         scripted_response(
@@ -97,8 +97,8 @@ async fn the_last_seat_is_contested_even_if_sale_messages_vary() {
     assert!(output.contains("contested once"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_final_burst_with_several_free_seats_does_not_pass() {
     // The shop rejects one buyer in the first concurrent group, and also the single buyer after it.
     let responder: Responder = |n, _| {
@@ -109,8 +109,8 @@ async fn a_final_burst_with_several_free_seats_does_not_pass() {
     assert!(output.contains("2 free seats instead of 1"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn advice_names_only_what_the_run_has_seen() {
     let dies: Responder = |n, _| scripted_response(n, &[(3, 200, "Booked"), (REST, HANG_UP, "")]);
     // (shop, flags, expected advice)
@@ -141,8 +141,8 @@ async fn advice_names_only_what_the_run_has_seen() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_buyer_name_is_never_suggested_as_the_sold_text() {
     let echoes_name: Responder = |n, body| match n {
         ..=3 => (200, "Booked".to_owned()),

@@ -73,7 +73,7 @@ fn with_money(money: Money) -> Spec {
 #[tokio::test]
 async fn a_generated_shop_with_carts_and_charges_gets_a_true_verdict() {
     use Stock::*;
-    for_each_concurrent(seeds_or(if thorough::enabled!() { "0..90" } else { "0..4" }), async |seed| {
+    for_each_concurrent(seeds_or(if testkit::is_thorough() { "0..90" } else { "0..4" }), async |seed| {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let right = [Correct, Correct, FillsInPart, OnePerOrder, Optimistic];
         let wrong = [Race, WrongRepair, WrongRepairAfterCheck, OptimisticWrongRepair, SellsRepeatedCarts];
@@ -137,8 +137,8 @@ async fn a_shop_that_remembers_keys_only_for_single_seats_fails() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cart_is_evidence_only_as_far_as_the_responses_and_the_count_show_its_size() {
     let too_large = "accepted a cart that was larger than the stock";
     let misleading = Spec { style: Style::MisleadingSentence, ..RIGHT };
@@ -171,8 +171,8 @@ async fn a_cart_is_evidence_only_as_far_as_the_responses_and_the_count_show_its_
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn charges_must_equal_the_purchases_with_tickets() {
     let both = [COUNT, CHARGES].concat();
     assert_cases(&[
@@ -201,8 +201,8 @@ async fn charges_must_equal_the_purchases_with_tickets() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_charges_command_that_fails_is_an_error_before_the_run_and_unknown_after_it() {
     let cases = [
         ("echo secret; exit 2", exit::ERROR, "--charges-command: the command failed"),
@@ -219,8 +219,8 @@ async fn a_charges_command_that_fails_is_an_error_before_the_run_and_unknown_aft
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_round_of_a_script_with_carts_has_one_that_is_too_large_but_the_reset_check_has_none() {
     for_each_concurrent([10, 11], async |seats| {
         let (shop, folder) = (Shop::start(Spec { seats, ..RIGHT }).await, tempfile::tempdir().unwrap());

@@ -56,8 +56,8 @@ async fn race(responses: Responses, tickets: usize, flags: &str) -> (Option<i32>
     loadtest(args.trim(), "/".as_ref()).await
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sale_is_distinguished_from_a_similar_rejection() {
     // (HTTP status, body of a sale, body of a rejection)
     let shops = [
@@ -87,8 +87,8 @@ async fn a_sale_is_distinguished_from_a_similar_rejection() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_third_kind_of_response_is_unknown_until_sold_text_classifies_it() {
     let responses = Responses {
         status: 200,
@@ -114,8 +114,8 @@ async fn a_third_kind_of_response_is_unknown_until_sold_text_classifies_it() {
     assert!(output.contains("sold 4 tickets"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_answer_that_differs_from_a_sale_only_by_a_code_or_a_missing_id_is_unknown() {
     let shops = [(r#"{"updated":1}"#, r#"{"updated":0}"#), (r#"{"order":#}"#, r#"{"order":0}"#)];
     for_each_concurrent(shops, async |(sale, conflict)| {
@@ -127,8 +127,8 @@ async fn an_answer_that_differs_from_a_sale_only_by_a_code_or_a_missing_id_is_un
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_that_never_refuses_or_decides_later_is_unknown_unless_a_sale_is_named() {
     // (HTTP status, tickets sold, flags, exit status, message)
     let cases = [

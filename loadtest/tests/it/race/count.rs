@@ -18,8 +18,8 @@ fn count_command(format: &str, after: &str) -> String {
     format!("if [ -e called ]; then printf '{format}' {after}; else touch called; printf '{format}' 7; fi")
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_output_of_the_count_command_decides_the_verdict() {
     // (`printf` format, count after the run, exit status, message)
     let cases = [
@@ -42,8 +42,8 @@ async fn the_output_of_the_count_command_decides_the_verdict() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_unclear_count_is_refused_before_the_first_purchase_and_shows_no_password() {
     let shop = Shop::start(ONE_SEAT).await;
     let origin = shop.origin.replace("//", "//me:secret@");
@@ -67,8 +67,8 @@ async fn an_unclear_count_is_refused_before_the_first_purchase_and_shows_no_pass
     assert!(shop.requests.lock().unwrap().is_empty());
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_the_origin_of_the_purchase_gets_the_cookie() {
     for_each_concurrent([true, false], async |is_same_origin| {
         let shop = Shop::start(ONE_SEAT).await;
@@ -86,8 +86,8 @@ async fn only_the_origin_of_the_purchase_gets_the_cookie() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_count_is_read_until_it_is_stable() {
     let shop = Shop::start(ShopSpec { stock: Stock::Race, ..ONE_SEAT }).await;
     // This command prints 0, 1, 2, 3, and then always 4.
@@ -97,8 +97,8 @@ async fn the_count_is_read_until_it_is_stable() {
     assert!(output.contains("sold 4 tickets"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn duplicates_stop_after_one_extra_ticket_with_or_without_a_count() {
     for_each_concurrent([true, false], async |has_count| {
         let shop = Shop::start(ShopSpec { seats: 10, keys: Keys::Ignores, ..CORRECT }).await;

@@ -31,8 +31,8 @@ async fn a_byte_order_mark_does_not_hide_a_shared_seat() {
     assert!(output.contains("Seat 3 was sold 3 times"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_response_that_is_too_large_names_the_limit() {
     let (status, output) = race(|| vec![b' '; 65 << 20].into_response(), &["--seats=5"]).await;
     assert_eq!(status, Some(exit::UNKNOWN), "{output}");
@@ -42,8 +42,8 @@ async fn a_response_that_is_too_large_names_the_limit() {
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_text_of_a_sale_matches_in_each_encoding_or_the_output_says_that_it_did_not() {
     type Sale = fn() -> Response;
     let cases: [(Sale, bool); _] = [

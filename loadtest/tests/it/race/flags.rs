@@ -7,8 +7,8 @@ use crate::{command, exit, for_each_concurrent, has_phrase, loadtest, run};
 
 const ONE_SEAT: ShopSpec = ShopSpec { seats: 1, ..CORRECT };
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
     // (flags, expected body, expected content type)
     let cases = [
@@ -45,8 +45,8 @@ async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_request_that_is_copied_from_a_browser_is_sent_as_curl_sends_it() {
     // (curl's arguments, expected method, expected body)
     let cases = [
@@ -168,8 +168,8 @@ async fn init_fails_if_a_folder_has_the_name_of_a_module() {
     assert!(!output.contains("Wrote"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_script_with_other_modules_runs_with_a_warning() {
     for_each_concurrent(["", "// another release"], async |change| {
         let shop = Shop::start(ONE_SEAT).await;
@@ -229,8 +229,8 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
     assert!(shop.requests.lock().unwrap().is_empty());
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn buyers_who_each_want_another_seat_prove_nothing() {
     let shop = Shop::start(ONE_SEAT).await;
     let args = format!(r#"race {} --seats 1 --buyers 4 -d {{"seat":{{buyer}}}}"#, shop.url);
@@ -239,8 +239,8 @@ async fn buyers_who_each_want_another_seat_prove_nothing() {
     assert!(output.contains("Use {seat}"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
     let login = "prepare(buyer) { buyer.post(`/login/${buyer.number}`); },";
     let count = "countTickets: () => http.get(__ENV.URL.replace(/buy.*/, 'count')).body,";

@@ -27,10 +27,10 @@ async fn check_racy_and_safe(racy: Plan, safe: Write, flags: &[&str]) {
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_generated_shop_with_few_workers_passes_only_if_it_is_safe() {
-    let seed_count = if thorough::enabled!() { 8 } else { 2 };
+    let seed_count = if testkit::is_thorough() { 8 } else { 2 };
     for_each_concurrent(0..seed_count, async |seed| {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let workers = rng.random_range(2..=8);
@@ -44,7 +44,7 @@ async fn a_generated_shop_with_few_workers_passes_only_if_it_is_safe() {
 
 #[tokio::test]
 #[ignore = "takes minutes"]
-async fn all_shops_with_few_workers_pass_only_if_they_are_safe() {
+async fn exhaustive_shops_with_few_workers_pass_only_if_they_are_safe() {
     let sizes = (2..=8).flat_map(|workers| (1..=20).map(move |seats| Plan { workers, seats, ..RACY }));
     for_each_concurrent(sizes, async |plan| {
         check_racy_and_safe(plan, Write::Atomic, &[]).await;
@@ -54,8 +54,8 @@ async fn all_shops_with_few_workers_pass_only_if_they_are_safe() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_race_is_found_even_if_the_free_seats_divide_evenly_among_the_workers() {
     // After the first buyer, three workers would sell the other three seats at once, without overselling.
     let queue = Plan { has_queue: true, ..RACY };
@@ -78,8 +78,8 @@ async fn a_lost_update_is_found_although_the_last_seat_is_safe() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_with_other_seats_than_the_flag_says_does_not_pass() {
     // The shop has 4 seats.
     let cases = [

@@ -116,11 +116,11 @@ async fn without_the_proxy_a_fresh_key_passes_and_the_output_names_that_gap() {
     assert!(output.contains("\nNot tested: lost payment replies (--payment-proxy)"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_generated_shop_that_loses_replies_gets_a_true_verdict() {
     use {Flow::*, Handling::*};
-    for_each_concurrent(seeds_or(if thorough::enabled!() { "0..64" } else { "0..4" }), async |seed| {
+    for_each_concurrent(seeds_or(if testkit::is_thorough() { "0..64" } else { "0..4" }), async |seed| {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let flows = [Charge, CustomerAndCharge, TokenAndCharge, AuthorizeAndCapture];
         let handlings = [
@@ -153,8 +153,8 @@ async fn a_generated_shop_that_loses_replies_gets_a_true_verdict() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn calls_after_the_response_lose_their_replies_too() {
     let queue = |handling| Spec { flow: Flow::ChargeAfterResponse, ..with(handling) };
     let captures = |handling| Spec { flow: Flow::CaptureAfterResponse, ..with(handling) };
@@ -171,8 +171,8 @@ async fn calls_after_the_response_lose_their_replies_too() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_pass_needs_the_retry_of_a_shop_that_backs_off() {
     let slow =
         |flow, handling, seconds| Spec { flow, backoff: Duration::from_secs(seconds), ..with(handling) };
@@ -198,8 +198,8 @@ async fn a_payment_call_that_fails_the_first_purchase_is_named() {
     assert!(has_phrase(&output, "payment call POST /v1/charges got status 404"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_pass_needs_a_lost_reply_to_each_call_that_can_charge() {
     let fresh = with(Handling::FreshKey);
     let rounds = " --rounds 2 --reset SHOP/reset";

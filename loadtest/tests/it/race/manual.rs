@@ -33,8 +33,8 @@ fn port_of(origin: &str) -> &str {
     origin.rsplit(':').next().unwrap()
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_examples_of_charges_and_carts_print_what_the_manual_shows() {
     let cases = [
         ("Count the charges", Spec { money: Money::ChargesRepeats, ..RIGHT }),
@@ -57,8 +57,8 @@ async fn the_examples_of_charges_and_carts_print_what_the_manual_shows() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_example_with_the_proxy_finds_a_fresh_key_and_the_ci_job_passes_a_correct_shop() {
     let folder = tempfile::tempdir().unwrap();
     let run_against = async |handling, commands| {

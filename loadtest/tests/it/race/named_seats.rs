@@ -20,8 +20,8 @@ async fn a_race_is_found_although_the_last_seat_is_safe() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn contested_seats_need_no_extra_buyer_accounts() {
     let shop = Shop::start(ShopSpec { seats: 12, extra_buyers: 20, has_named_seats: true, ..CORRECT }).await;
     let (status, output) = loadtest(&format!("race {}", shop.flags()), "/".as_ref()).await;
@@ -35,8 +35,8 @@ async fn contested_seats_need_no_extra_buyer_accounts() {
     assert_eq!(choices.len(), buyers.len(), "each buyer requests one seat");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_generated_shop_keeps_its_verdict_when_more_seats_are_contested() {
     for_each_concurrent(seeds_or("0..16"), async |seed| {
         let mut spec =

@@ -34,8 +34,8 @@ async fn a_shop_that_says_sold_out_while_seats_are_free_passes_with_that_observa
     assert!(!has_phrase(&output, RATE_LIMIT), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_503_gets_a_warning_but_an_oversell_needs_none() {
     // (shop, exit status, whether the warning appears)
     let cases = [
@@ -55,8 +55,8 @@ async fn a_503_gets_a_warning_but_an_oversell_needs_none() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_observation_of_an_earlier_round_appears_once_in_the_last_report() {
     let cases = [(Trouble::LosesAnswers, RATE_LIMIT), (Trouble::Optimistic, REFUSED_TOO_EARLY)];
     let cases = cases.into_iter().flat_map(|case| [(case, 1), (case, 2)]);

@@ -10,8 +10,8 @@ const COUNT_CHARGES: &str = r#"
 import sqlite3
 print(*sqlite3.connect("gateway.db").execute("select count(*) from entry where kind = 'authorize'").fetchone())"#;
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn our_shop_is_overcharged_with_fresh_payment_keys_and_passes_with_stable_ones() {
     let Some(python) = testkit::Tool::PYTHON.find() else { return };
     let port = testkit::free_ports(1)[0];

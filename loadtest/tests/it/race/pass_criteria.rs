@@ -26,8 +26,8 @@ async fn assert_race(spec: ShopSpec, evidence: Evidence, expected_status: i32, m
     assert!(output.replace('\n', " ").contains(message), "{spec:?}\n{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_count_with_one_row_for_each_seat_does_not_hide_a_seat_that_was_sold_twice() {
     tokio::join!(
         assert_race(OVERWRITES, Evidence::Responses, exit::VIOLATION, "Seat 1 was sold 5 times"),
@@ -42,8 +42,8 @@ async fn a_count_with_one_row_for_each_seat_does_not_hide_a_seat_that_was_sold_t
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_does_not_pass_if_errors_after_a_sale_can_hide_an_oversell() {
     let always = ShopSpec { trouble: Trouble::FailsAfterSale, ..OVERWRITES };
     let in_rush = ShopSpec { trouble: Trouble::FailsAfterSaleInRush, ..OVERWRITES };
@@ -55,8 +55,8 @@ async fn a_shop_does_not_pass_if_errors_after_a_sale_can_hide_an_oversell() {
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_count_that_includes_a_waiting_list_accuses_only_a_shop_whose_answers_show_an_oversell() {
     let correct = ShopSpec { rows: Rows::WithWaitingList, ..CORRECT };
     tokio::join!(
@@ -70,8 +70,8 @@ async fn a_count_that_includes_a_waiting_list_accuses_only_a_shop_whose_answers_
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
     let stops_bots = ShopSpec { stock: Stock::Race, trouble: Trouble::StopsBots(403), ..CORRECT };
     let captcha = r#"Others got: 403 {"captcha":"needed"}"#;
@@ -91,15 +91,15 @@ async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_rush_without_a_free_seat_does_not_rule_out_an_oversell() {
     let spec = ShopSpec { seats: 2, keys: Keys::Ignores, stock: Stock::Race, ..CORRECT };
     assert_race(spec, Evidence::Count, exit::VIOLATION, "Overselling was not tested").await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_that_queues_its_orders_passes_with_a_202_or_with_the_flag() {
     // (HTTP status of a sale, flag, exit status, message)
     let cases = [
@@ -140,8 +140,8 @@ async fn race_with_fixed_response(respond: fn() -> Response) -> (usize, String) 
     (purchases.load(Ordering::Relaxed), output.replace('\n', " "))
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
     let (purchases, output) =
         race_with_fixed_response(|| (StatusCode::INTERNAL_SERVER_ERROR, "no such table").into_response())
@@ -151,8 +151,8 @@ async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
     assert!(!output.contains("--seats"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_refused_first_purchase_shows_the_missing_field_and_no_advice_to_count() {
     let (purchases, output) = race_with_fixed_response(|| {
         let body = json!({
@@ -167,8 +167,8 @@ async fn a_refused_first_purchase_shows_the_missing_field_and_no_advice_to_count
     assert_eq!(purchases, 1);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_redirect_to_a_login_page_is_reported_as_a_login() {
     // One login page is recognizable by its path, and the German one only by its password field.
     let redirects: [fn() -> Response; 2] =

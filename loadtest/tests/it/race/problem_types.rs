@@ -99,7 +99,7 @@ impl Rejections {
 }
 
 fn seeds() -> std::ops::Range<u64> {
-    seeds_or(if thorough::enabled!() { "0..20" } else { "0..2" })
+    seeds_or(if testkit::is_thorough() { "0..20" } else { "0..2" })
 }
 
 #[tokio::test]
@@ -121,14 +121,14 @@ async fn a_type_that_only_names_the_status_does_not_identify_a_rejection() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_title_that_only_names_the_status_does_not_identify_a_rejection() {
     Rejections::generate(0).with_field("title", "Conflict").assert_unknown().await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn another_status_type_title_or_detail_is_another_rejection() {
     let changes = [
         ("status", json!(423)),
@@ -145,8 +145,8 @@ async fn another_status_type_title_or_detail_is_another_rejection() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn last_ticket_passes_with_its_lock_and_oversells_without_it() {
     let target = real_shop().await;
     let origin = retrying_proxy(target.shop.base()).await;

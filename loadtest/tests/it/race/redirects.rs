@@ -34,8 +34,8 @@ async fn a_purchase_that_is_sent_on_is_no_evidence_and_the_advice_names_its_targ
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_oversell_behind_a_redirect_still_counts() {
     let shop = Shop::start(RACY).await;
     let (status, output) = race(&shop, "redirect/307/buy/ana/0", "").await;
@@ -43,8 +43,8 @@ async fn an_oversell_behind_a_redirect_still_counts() {
     assert!(output.contains(&format!("sold {} tickets for 4", shop.sold())), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn rounds_behind_a_redirect_check_the_reset_and_stop_after_the_first() {
     let shop = Shop::start(SAFE).await;
     let flags = format!("--rounds 3 --reset {}/reset", shop.origin);
@@ -53,8 +53,8 @@ async fn rounds_behind_a_redirect_check_the_reset_and_stop_after_the_first() {
     assert!(output.contains("Reset check passed") && output.contains("Round 1 of 3:"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_redirected_step_with_a_meeting_point_is_no_evidence_either() {
     let shop = Shop::start(SAFE).await;
     let folder = tempfile::tempdir().unwrap();

@@ -112,8 +112,8 @@ async fn a_wrong_file_name_is_rejected_before_the_first_purchase() {
     assert_eq!(shop.records.lock().unwrap().highest_buyer, 0);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn after_a_failed_reset_check_no_case_passes() {
     let shop = worker_shop::Shop::start(Plan { write: Write::Atomic, reset: Reset::AddsSeats, ..RACY }).await;
     let folder = tempfile::tempdir().unwrap();

@@ -10,8 +10,8 @@ const SAFE: Plan = Plan { write: Write::Atomic, race_window: Duration::ZERO, ..R
 const RESET: &str = "--reset=SHOP/reset";
 const ROUNDS: [&str; 3] = ["--rounds=3", RESET, "--twice=0"];
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_pass_says_how_often_the_last_seat_was_contested() {
     // Round 2 of the three contests all free seats at once, so it counts only if the shop has one seat.
     let cases = [
@@ -19,7 +19,7 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
         (Plan { seats: 1, ..SAFE }, "3 times"),
         (Plan { has_named_seats: true, ..SAFE }, "2 times"),
     ];
-    let count = if thorough::enabled!() { cases.len() } else { 2 };
+    let count = if testkit::is_thorough() { cases.len() } else { 2 };
     for_each_concurrent(cases.into_iter().take(count), async |(plan, times)| {
         let shop = Shop::start(plan).await;
         let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
@@ -30,8 +30,8 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
     // Round 1 contests the last seat. Only round 2 contests several at once, which defeats `GuardsLastSeat`.
     for_each_concurrent([(Write::Unchecked, 1), (Write::GuardsLastSeat, 2)], async |(write, round)| {
@@ -44,8 +44,8 @@ async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_that_caches_its_stock_is_oversold_in_one_run_and_also_in_rounds() {
     let shop = Shop::start(Plan { write: Write::Cached, ..SAFE }).await;
     let count = ["--count=SHOP/count", "--count-wait=0"];
@@ -59,8 +59,8 @@ async fn a_shop_that_caches_its_stock_is_oversold_in_one_run_and_also_in_rounds(
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shop_that_shows_a_buyer_the_same_ticket_again_needs_no_count_if_its_reset_works() {
     let cases = [(SAFE, exit::OK), (Plan { workers: 8, ..RACY }, exit::VIOLATION)];
     for_each_concurrent(cases, async |(plan, expected_status)| {
@@ -71,8 +71,8 @@ async fn a_shop_that_shows_a_buyer_the_same_ticket_again_needs_no_count_if_its_r
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
     let cases = [
         (Reset::DoesNothing, exit::UNKNOWN, "No purchase succeeded"),
@@ -82,9 +82,9 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
         (Reset::Stops(202), exit::ERROR, "--reset: the URL returned 202"),
         (Reset::Stops(500), exit::ERROR, "--reset: the URL returned 500"),
     ];
-    let sizes = if thorough::enabled!() { &[4, 1][..] } else { &[4] };
+    let sizes = if testkit::is_thorough() { &[4, 1][..] } else { &[4] };
     // The last two cases test the same rule.
-    let count = if thorough::enabled!() { cases.len() } else { cases.len() - 1 };
+    let count = if testkit::is_thorough() { cases.len() } else { cases.len() - 1 };
     for_each_concurrent(cases.into_iter().take(count), async |(reset, expected_status, message)| {
         for &seats in sizes {
             let remembers_buyers = reset == Reset::KeepsTickets;
@@ -98,8 +98,8 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one() {
     let shop =
         Shop::start(Plan { reset: Reset::KeepsTickets, remembers_buyers: true, seats: 1, ..SAFE }).await;
@@ -109,8 +109,8 @@ async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one()
     assert!(output.contains("1 ticket, but 2 sales"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_reset_that_takes_effect_after_the_final_burst_does_not_pass() {
     let shop = Shop::start(Plan { reset: Reset::Late, seats: 1, ..SAFE }).await;
     let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
@@ -118,8 +118,8 @@ async fn a_reset_that_takes_effect_after_the_final_burst_does_not_pass() {
     assert!(output.contains("Does the reset return too early?"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_command_resets_the_shop_and_shows_no_password() {
     let cases = [
         ("echo secret; touch called", exit::UNKNOWN, "Round 1 of 1"),
@@ -141,8 +141,8 @@ async fn a_command_resets_the_shop_and_shows_no_password() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_reset_of_a_script_runs_before_each_round() {
     let shop = Shop::start(SAFE).await;
     let folder = tempfile::tempdir().unwrap();

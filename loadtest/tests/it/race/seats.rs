@@ -54,8 +54,8 @@ async fn assert_race(sale: &'static str, seats: &[u8], flags: &str, expected_sta
     assert!(has_phrase(&output, message), "{sale} {seats:?} {flags}\n{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn one_seat_for_several_buyers_is_unknown_until_its_field_is_named_and_the_safe_twin_passes() {
     for_each_concurrent(["", COUNT, ROUNDS], async |flags| {
         let field_flag = format!("--seat-field seat {flags}");
@@ -67,7 +67,7 @@ async fn one_seat_for_several_buyers_is_unknown_until_its_field_is_named_and_the
             r#"4 buyers got the same seat: "seat" is 2"#,
         )
         .await;
-        if flags.is_empty() || thorough::enabled!() {
+        if flags.is_empty() || testkit::is_thorough() {
             assert_race(SALE, &DUPLICATE_SEATS, &field_flag, exit::VIOLATION, "Seat 2 was sold 4 times")
                 .await;
             assert_race(SALE, &DISTINCT_SEATS, flags, exit::OK, "No oversell").await;
@@ -76,8 +76,8 @@ async fn one_seat_for_several_buyers_is_unknown_until_its_field_is_named_and_the
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_generated_hall_passes_only_if_its_seats_differ() {
     // (response template, the `--seat-field` that identifies its seat)
     let sales = [
@@ -94,7 +94,7 @@ async fn a_generated_hall_passes_only_if_its_seats_differ() {
         (r#"{"id": ID, "seats": "BSEAT", "seats_left": ID}"#, "seats"),
         (r#"{"id": ID, "seatInfo": {"position": SEAT}}"#, "seatInfo.position"),
     ];
-    let seeds = 0..if thorough::enabled!() { 12 } else { 2 };
+    let seeds = 0..if testkit::is_thorough() { 12 } else { 2 };
     for_each_concurrent(seeds.zip(sales), async |(seed, (sale, field))| {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let mut seats: Vec<u8> = (11..rng.random_range(14..=18)).collect();
@@ -118,8 +118,8 @@ async fn a_generated_hall_passes_only_if_its_seats_differ() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_the_fields_of_a_seat_are_compared() {
     let no_seat = r#"{"id": ID, "seats": 1, "price_per_seat": 9, "seat_type": "A", "seat": null,
         "hall": {"seats": [{"id": 1}, {"id": 2}]}}"#;
@@ -148,8 +148,8 @@ async fn only_the_fields_of_a_seat_are_compared() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn row_and_seat_fields_together_identify_a_seat() {
     let sale = r#"{"id": ID, "ticket": {"row": ROW, "seat": SEAT}}"#;
     let both_fields = "--seat-field row,ticket.seat";

@@ -183,7 +183,7 @@ fn has_inexact_count(output: &str) -> bool {
 }
 
 fn seeds() -> std::ops::Range<u64> {
-    seeds_or(if thorough::enabled!() { "0..80" } else { "0..12" })
+    seeds_or(if testkit::is_thorough() { "0..80" } else { "0..12" })
 }
 
 /// Returns the `default` range of seeds, unless a variable such as `RACE_SEEDS=100..500` selects other shops.
@@ -193,8 +193,8 @@ pub(super) fn seeds_or(default: &str) -> std::ops::Range<u64> {
     first.parse().unwrap()..end.parse().unwrap()
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_generated_shop_gets_a_true_verdict() {
     for_each_concurrent(seeds(), async |seed| {
         let mut spec = generate_spec(seed);
@@ -234,8 +234,8 @@ async fn a_generated_shop_gets_a_true_verdict() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() {
     let kinds = [
         (Rows::OnePerSeat, Trouble::None),
@@ -268,10 +268,10 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn several_rounds_are_at_least_as_conclusive_as_one_run() {
-    for_each_concurrent(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
+    for_each_concurrent(seeds_or(if testkit::is_thorough() { "0..24" } else { "0..2" }), async |seed| {
         let mut spec = ShopSpec { has_details: true, ..generate_spec(seed) };
         // After a second ticket, the mock miscounts the final burst's buyers, so it could not force its race.
         if matches!(spec.keys, Keys::Race | Keys::Ignores) {
@@ -306,10 +306,10 @@ async fn several_rounds_are_at_least_as_conclusive_as_one_run() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_and_a_quantity() {
-    for_each_concurrent(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
+    for_each_concurrent(seeds_or(if testkit::is_thorough() { "0..24" } else { "0..2" }), async |seed| {
         let safe = ShopSpec { stock: Stock::Correct, keys: Keys::Replays, ..generate_spec(seed) };
         let has_count = seed % 2 == 0 || safe.trouble == Trouble::Queues;
         let evidence = if has_count { Evidence::Count } else { Evidence::Responses };
@@ -323,8 +323,8 @@ async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn typical_shops_get_the_expected_status_and_message() {
     let without_keys = ShopSpec { keys: Keys::Ignores, ..CORRECT };
     let racy = ShopSpec { stock: Stock::Race, seats: 1, ..without_keys };

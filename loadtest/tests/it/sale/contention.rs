@@ -18,8 +18,8 @@ async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, serd
     (status, output, read_report(dir.path()))
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that() {
     // (flags, strategy, defect, exit status once the suggested flags are added)
     let cases = [
@@ -61,8 +61,8 @@ async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that(
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_single_user_sale_is_untested_unless_it_oversells() {
     let cases = [(None, exit::UNKNOWN, "untested"), (Some(Defect::SellsForever), exit::VIOLATION, "fail")];
     for_each_concurrent(cases, async |(defect, expected_status, verdict)| {
@@ -75,16 +75,16 @@ async fn a_single_user_sale_is_untested_unless_it_oversells() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_advice_names_a_throttle_that_keeps_the_buyers_apart() {
     let (_, _, report) = sale(None, "--users 4 --iterations 1 --throttle-requests 10").await;
     let audit_message = report["result"]["checks"][AUDIT_CHECK]["observed"].as_str().unwrap();
     assert!(audit_message.contains("leave out --throttle-requests"));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_flag_overrides_the_script_even_with_its_default_value() {
     // (flag, value of `LOADTEST_EVENTS`, expected seats as events × capacity)
     let cases = [("", None, 3 * 7), (" --capacity 40", None, 3 * 40), ("", Some("20"), 20 * 7)];
@@ -125,8 +125,8 @@ async fn quick_changes_only_defaults_and_ignores_the_variable_of_compare() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_shipped_script_and_the_first_example_find_a_broken_lock_and_pass_a_right_one() {
     let (_, help) = loadtest("sale --help", std::path::Path::new("/")).await;
     let example = help.split_once("Examples:\n  loadtest sale ").unwrap().1.lines().next().unwrap();

@@ -57,8 +57,8 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
     .await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn double_charges_occur_only_without_the_lock_and_match_the_ledger() {
     let target = real_shop().await;
     let dir = tempfile::tempdir().unwrap();

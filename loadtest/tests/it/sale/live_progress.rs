@@ -108,8 +108,8 @@ async fn a_terminal_shows_the_oversell_live_and_ends_with_a_one_screen_summary()
     assert!(!output.contains("\"level\""), "goose has logged a line: {output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn in_a_terminal_details_add_the_tables_of_goose_and_quiet_draws_nothing() {
     let output = run_in_terminal("--iterations 1 --details --quiet --threshold max<0.001", None).await;
     assert!(output.contains("PER REQUEST METRICS"), "{output}");
@@ -119,8 +119,8 @@ async fn in_a_terminal_details_add_the_tables_of_goose_and_quiet_draws_nothing()
     assert!(!output.contains("failed: observed"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_log_gets_a_plain_line_every_few_seconds() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();
@@ -138,8 +138,8 @@ async fn a_log_gets_a_plain_line_every_few_seconds() {
     end_of(sale, Some("INT")).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_up_the_result() {
     // Each command ends with a flag that takes the shop's URL. `run` needs no shop, so it gets `--tag`.
     for_each_concurrent(

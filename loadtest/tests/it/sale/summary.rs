@@ -51,8 +51,8 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
     assert!(output.contains("add --report-file sale.html"), "{output}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn tickets_and_rejections_are_timed_separately_without_the_wait_for_a_rival() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();
@@ -86,8 +86,8 @@ async fn tickets_and_rejections_are_timed_separately_without_the_wait_for_a_riva
     assert!(times.iter().all(|ms| *ms < ticket_ms.max(sold_out_ms) + 1400.0), "{times:?}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_threshold_on_the_rate_is_judged_by_the_rate_that_is_shown() {
     // goose's plans are lists of `users,duration` stages. The second plan has no steady stage.
     for_each_concurrent(["4,0s;4,2s;0,0s", "4,1s;0,1s"], async |plan| {

@@ -87,8 +87,8 @@ async fn proxy(shop: &str, roomy: &'static str, held: usize) -> (String, watch::
     (spawn_server(routes).await, receiver)
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_worst_strategy_decides_and_a_named_one_must_run() {
     let target = real_shop().await;
     // (flags, the strategy whose buyers do not compete, verdict, exit status). This shop has no Redis.

@@ -25,8 +25,8 @@ async fn run_to_end(mut command: Command) -> (Output, String) {
     (output, String::from_utf8_lossy(&text).into_owned())
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_small_comparison_measures_every_workload_on_both_clusters() {
     let _serial = SERIAL.lock().await;
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -53,8 +53,8 @@ async fn a_small_comparison_measures_every_workload_on_both_clusters() {
     assert_eq!(std::fs::read_dir(dir.path()).expect("the folder").count(), 0, "the data is deleted");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn at_a_distance_a_cycle_takes_at_least_two_round_trips() {
     let _serial = SERIAL.lock().await;
     let dir = tempfile::tempdir().expect("a temporary folder");
@@ -93,8 +93,10 @@ async fn a_missing_lock_node_is_reported_with_the_command_that_builds_it() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn ctrl_c_ends_all_servers_and_deletes_their_data() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let _serial = SERIAL.lock().await;
     let dir = tempfile::tempdir().expect("a temporary folder");
     let mut command = lock_bench(dir.path());

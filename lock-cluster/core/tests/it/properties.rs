@@ -33,8 +33,8 @@ fn the_state_behaves_like_the_simple_model() {
     run_histories(cases);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_state_behaves_like_the_simple_model_also_in_rare_cases() {
     run_histories(THOROUGH_CASES);
 }

@@ -10,8 +10,8 @@ use tokio::time::sleep;
 
 use crate::{Shell, text};
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_client_whose_wall_clock_jumps_keeps_its_lock() {
     let shell = Shell::start().await;
     join_all([0, 3_600, -3_600].map(|offset_s| assert_lock_survives_jump(&shell, offset_s))).await;

@@ -132,8 +132,8 @@ async fn however_a_job_ends_its_processes_exit_before_the_next_grant() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_stopped_job_keeps_its_lock() {
     let shell = Shell::start().await;
     let mut job = Job::start(&shell, "gate", TTL_EXPIRING, "", DAEMON_SCRIPT);
@@ -149,8 +149,8 @@ async fn a_stopped_job_keeps_its_lock() {
     assert_eq!(job.exit_code().await, Some(0));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn with_any_stdin_a_command_can_read_the_terminal_and_gets_each_signal_once() {
     let shell = Shell::start().await;
 

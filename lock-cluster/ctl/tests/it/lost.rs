@@ -12,8 +12,10 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let shell = Shell::start().await;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let pid_file = dir.path().join("child");
@@ -64,10 +66,12 @@ async fn start_proxy(url: &str) -> (String, JoinSet<()>) {
 
 /// `lockctl` leaves 100 ms between its SIGKILL and the end of the session, so this needs a machine that
 /// reacts within that time.
-#[cfg_attr(target_os = "linux", thorough::only)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+#[ignore = "slow"]
 async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lock() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let shell = Shell::start().await;
     let (url, proxy) = start_proxy(shell.url()).await;
     let script = "trap '' TERM; echo held; while :; do sleep 0.01; done";
@@ -94,7 +98,7 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
     assert_eq!(wait_for_exit(&mut holder, SHORT_DEADLINE).await, Some(EXIT_LOCK_LOST));
 }
 
-#[thorough::only]
+#[ignore = "slow"]
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_well() {

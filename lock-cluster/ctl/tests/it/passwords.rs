@@ -21,8 +21,8 @@ fn status_redacts_url_passwords() {
 }
 
 /// Slow, because `list` retries for eight seconds.
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn errors_redact_url_passwords() {
     assert_redacts_password(&["list"]);
 }

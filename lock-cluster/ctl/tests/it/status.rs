@@ -58,8 +58,8 @@ async fn status_fits_a_terminal_of_80_columns_and_keeps_one_row_per_member_in_a_
     assert!(header.split_whitespace().all(|column| screen.contains(column)), "{screen}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn status_says_what_it_waits_for_and_asks_a_silent_member_once() {
     let mut cluster = LockCluster::start(2).await;
     cluster.stop(1).await;
@@ -92,8 +92,8 @@ async fn start_silent_member() -> (String, Arc<AtomicUsize>) {
     (url, status_requests)
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn status_succeeds_only_while_a_majority_runs() {
     let mut cluster = LockCluster::start(3).await;
     let leader = cluster.leader().await;
@@ -118,8 +118,8 @@ async fn status_succeeds_only_while_a_majority_runs() {
     assert!(!text(&members.stdout).contains("leader"));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn status_fails_if_the_leader_answers_and_cannot_write() {
     let cluster = LockCluster::start_with(1, |config| config.enable_faults = true).await;
     assert_eq!(run_status(&cluster.urls()).await.code, Some(0));

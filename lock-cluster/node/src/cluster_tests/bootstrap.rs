@@ -11,11 +11,13 @@ use super::*;
 use crate::raft::ClusterId;
 
 /// Several times as long as a bootstrap takes.
-const OBSERVATION_TIME: Duration = Duration::from_millis(if thorough::enabled!() { 7_000 } else { 1_000 });
+fn observation_time() -> Duration {
+    Duration::from_millis(if testkit::is_thorough() { 7_000 } else { 1_000 })
+}
 
-/// Asserts that no member bootstraps a cluster within [`OBSERVATION_TIME`].
+/// Asserts that no member bootstraps a cluster within [`observation_time`].
 async fn assert_no_bootstrap(cluster: &Cluster) {
-    let log_index = found_within(OBSERVATION_TIME, async || {
+    let log_index = found_within(observation_time(), async || {
         cluster.running().find_map(|(_, node)| node.service().status().last_log_index)
     });
     assert_eq!(log_index.await, None, "a member has bootstrapped a cluster");

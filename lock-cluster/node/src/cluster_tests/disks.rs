@@ -11,7 +11,9 @@ use super::*;
 use crate::HostedNode;
 
 /// Several times the half second that a sole configured member waits before it bootstraps.
-const OBSERVATION_TIME: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
+fn observation_time() -> Duration {
+    Duration::from_millis(if testkit::is_thorough() { 3_000 } else { 1_500 })
+}
 
 /// Waits until the member fails, and returns the reason.
 async fn failure_reason(cluster: &Cluster, index: usize) -> String {
@@ -195,7 +197,7 @@ async fn the_sole_founder_of_a_grown_cluster_does_not_bootstrap_again_on_an_empt
         let lone_config = NodeConfig { members: vec![cluster.members[0].clone()], ..cluster.config(0) };
         assert_ne!(cluster.leader().await, 0);
         cluster.nodes[0] = Some(start_node(lone_config).await.unwrap());
-        let leader = found_within(OBSERVATION_TIME, async || cluster.service(0).status().leader).await;
+        let leader = found_within(observation_time(), async || cluster.service(0).status().leader).await;
         leader.is_none().then_some(())
     })
     .await;

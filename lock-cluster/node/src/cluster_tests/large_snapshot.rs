@@ -13,13 +13,16 @@ use crate::raft::{Cfg, StateMachine};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
 
-const SESSIONS: u64 = if thorough::enabled!() { 20 } else { 2 };
+fn sessions() -> u64 {
+    if testkit::is_thorough() { 20 } else { 2 }
+}
+
 const ACQUIRES_PER_SESSION: u64 = 1_000;
 const NAMES_PER_ACQUIRE: u64 = 16;
 
 fn large_state() -> LockState {
     let mut state = LockState::new();
-    for _ in 0..SESSIONS {
+    for _ in 0..sessions() {
         let session_id = SessionId::new(Uuid::now_v7());
         let ttl = TtlMs::new(LONG_TTL_MS).unwrap();
         state.apply(ClusterTime::ZERO, Command::OpenSession { session_id, ttl, label: Label::default() });
@@ -49,8 +52,8 @@ async fn with_thread_cpu_time<T>(work: impl Future<Output = T>) -> (T, Duration)
 }
 
 /// Single-threaded, like a member with the default settings.
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_large_snapshot_delays_no_other_task() {
     // The baseline: what encoding the state on this thread costs.
     let state = large_state().snapshot();
@@ -67,7 +70,7 @@ async fn a_large_snapshot_delays_no_other_task() {
     result.unwrap();
     assert_eq!(
         replica.look(LockState::counts).locks as u64,
-        SESSIONS * ACQUIRES_PER_SESSION * NAMES_PER_ACQUIRE
+        sessions() * ACQUIRES_PER_SESSION * NAMES_PER_ACQUIRE
     );
 
     let mut builder = RaftStateMachine::<Cfg<Tokio>>::get_snapshot_builder(&mut machine).await;

@@ -208,8 +208,8 @@ async fn a_refused_copy_elects_no_leader_with_a_member_that_was_down() {
     live.restart_with_older_copy(restored, vec![restored, 2, leader]).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn members_that_moved_one_by_one_can_restart_after_the_third_is_replaced() {
     let mut live = Deployment::bootstrap().await;
     for index in [1, 2] {
@@ -262,14 +262,14 @@ async fn a_copied_cluster_never_dials_an_unlisted_original_member() {
     assert!(original.accept().now_or_never().is_none(), "a copy has called the original cluster");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_trial_with_copies_at_other_ports_leaves_the_originals_alone() {
     run_steps(0, vec![Step::TryBackupFirst, Step::RestartAll]).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn after_a_move_the_log_has_the_new_addresses_and_a_copy_can_use_the_old_ones() {
     let mut live = Deployment::bootstrap().await;
     live.stop().await;
@@ -316,14 +316,14 @@ async fn a_copy_of_one_member_that_calls_the_others_gets_none_of_their_clients()
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_sample_of_generated_operations_stops_no_member_and_lowers_no_token() {
-    run_seeds(testkit::sample(SEEDS, if thorough::enabled!() { 12 } else { 2 })).await;
+    run_seeds(testkit::sample(SEEDS, if testkit::is_thorough() { 12 } else { 2 })).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes; run it after a change of how members meet"]
-async fn all_generated_operations_stop_no_member_and_lower_no_token() {
+async fn exhaustive_operations_stop_no_member_and_lower_no_token() {
     run_seeds(SEEDS).await;
 }

@@ -181,8 +181,8 @@ async fn refusal_of_a_slow_learner(bottleneck: Bottleneck, effect: &str) -> Stri
     problem.detail
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_learner_that_is_too_far_away_or_has_too_slow_a_disk_does_not_become_a_voter() {
     let (slow_network, slow_disk) = tokio::join!(
         refusal_of_a_slow_learner(Bottleneck::Network, "delay=600ms"),
@@ -194,8 +194,8 @@ async fn a_learner_that_is_too_far_away_or_has_too_slow_a_disk_does_not_become_a
     assert!(slow_disk.contains("--max-round-trip"), "{slow_disk}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_leader_without_a_majority_says_that_a_removal_needs_one() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;

@@ -94,8 +94,8 @@ async fn a_silent_session_expires_also_across_an_election() {
     assert_eq!(late_keep_alive, Ok(Reply::Rejected(Rejection::SessionExpired)));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_waiter_that_was_told_shutting_down_can_be_granted_and_is_then_abandoned() {
     let mut cluster = Cluster::start(1).await;
     let service = cluster.leader_service().await.clone();

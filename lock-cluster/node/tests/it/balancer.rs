@@ -52,8 +52,8 @@ impl BalancedCluster {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn clients_find_the_leader_also_during_a_rolling_restart() {
     let mut balanced = BalancedCluster::start().await;
 
@@ -74,8 +74,8 @@ async fn clients_find_the_leader_also_during_a_rolling_restart() {
 }
 
 /// A partitioned leader takes 10 seconds to fail a command, which is longer than this session has left.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_holder_keeps_its_lock_when_the_leader_is_cut_off_just_before_a_keep_alive() {
     let ttl = Duration::from_secs(14);
     let balanced = BalancedCluster::start().await;

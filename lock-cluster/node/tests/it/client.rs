@@ -164,12 +164,12 @@ async fn a_client_opens_a_new_session_when_too_many_acquires_are_unacknowledged(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_acquires_of_one_client_are_granted_one_by_one() {
-    const ACQUIRES: usize = if thorough::enabled!() { 500 } else { 50 };
+    let acquires: usize = if testkit::is_thorough() { 500 } else { 50 };
     let cluster = Cluster::start(3).await;
     let client = cluster.client("a crowd", TTL).await;
 
     let mut tasks = Vec::new();
-    for _ in 0..ACQUIRES {
+    for _ in 0..acquires {
         let client = client.clone();
         tasks.push(tokio::spawn(async move {
             let grant = client.acquire(&gate(), Duration::from_secs(55)).await.expect("granted");
@@ -186,7 +186,7 @@ async fn many_acquires_of_one_client_are_granted_one_by_one() {
     // Each grant has its own fencing token.
     tokens.sort_unstable();
     tokens.dedup();
-    assert_eq!(tokens.len(), ACQUIRES);
+    assert_eq!(tokens.len(), acquires);
     cluster.until_all_locks_free().await;
 }
 
@@ -288,8 +288,8 @@ async fn a_session_that_rejects_acquires_is_replaced() {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_kept_session_outlives_many_ttls() {
     let cluster = Cluster::start(3).await;
     let ttl = Duration::from_secs(4);

@@ -149,7 +149,7 @@ async fn a_lone_node_never_reports_quorum_loss() {
     let acquire_url = format!("{url}{}/acquisitions", other.path());
 
     // A leader without a majority ends its waits after two seconds. This wait is longer, and is not retried.
-    let wait_ms = if thorough::enabled!() { 5_000 } else { 3_000 };
+    let wait_ms = if testkit::is_thorough() { 5_000 } else { 3_000 };
     let body = Session::acquire_body(1, &["gate"], wait_ms);
     let request = cluster.api.send_once(Method::POST, &acquire_url, Some(&body));
     request.await.expect("an answer").expect_problem(503, "lock-wait-timeout");

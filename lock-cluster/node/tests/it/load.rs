@@ -17,7 +17,10 @@ use crate::cluster::Cluster;
 const TTL: Duration = Duration::from_secs(20);
 /// There are fewer locks than workers, so the workers contend.
 const CONTENDED_LOCKS: usize = 4;
-const WORKERS: usize = if thorough::enabled!() { 8 } else { 5 };
+
+fn worker_count() -> usize {
+    if testkit::is_thorough() { 8 } else { 5 }
+}
 
 /// Sessions that each hold one lock throughout, and workers that contend for the same few locks.
 pub(crate) struct Load {
@@ -80,7 +83,7 @@ impl Load {
         let stop = Arc::new(AtomicBool::new(false));
         let checker = Arc::new(Checker::default());
         let mut workers = Vec::new();
-        for number in 0..WORKERS {
+        for number in 0..worker_count() {
             let client = cluster.client(&format!("worker {number}"), TTL).await;
             let stop = stop.clone();
             let checker = checker.clone();

@@ -13,9 +13,15 @@ use crate::cluster::{Cluster, JoinAs};
 use crate::load::Load;
 
 /// Sessions that each hold a lock while the load runs.
-const SESSIONS: usize = if thorough::enabled!() { 50 } else { 5 };
+fn sessions() -> usize {
+    if testkit::is_thorough() { 50 } else { 5 }
+}
+
 /// Grants between two changes: enough to know that each state of the cluster works.
-const GRANTS_PER_STEP: u64 = if thorough::enabled!() { 50 } else { 10 };
+fn grants_per_step() -> u64 {
+    if testkit::is_thorough() { 50 } else { 10 }
+}
+
 /// A silence long enough for the leader to count a member as down.
 const UNRESPONSIVE_AFTER_MS: u64 = 3_000;
 
@@ -23,31 +29,31 @@ fn node_id(at: usize) -> u64 {
     at as u64 + 1
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn growing_and_shrinking_under_load_loses_no_session_and_grants_nothing_twice() {
     let mut cluster = Cluster::start_with_guests(1, 5).await;
     cluster.allow_growth().await;
-    let load = Load::start(&cluster, SESSIONS).await;
-    load.wait_for_grants(GRANTS_PER_STEP).await;
+    let load = Load::start(&cluster, sessions()).await;
+    load.wait_for_grants(grants_per_step()).await;
 
     // Grow to three members by adding voters, and then to five by promoting learners.
     for at in [1, 2] {
         cluster.join(at, JoinAs::Voter).await;
-        load.wait_for_grants(GRANTS_PER_STEP).await;
+        load.wait_for_grants(grants_per_step()).await;
     }
     for at in [3, 4] {
         cluster.join(at, JoinAs::Learner).await;
         let id = node_id(at);
         cluster.admin().promote_member(id).await.expect("the learner is promoted");
-        load.wait_for_grants(GRANTS_PER_STEP).await;
+        load.wait_for_grants(grants_per_step()).await;
     }
     assert_eq!(cluster.voters().await, [1, 2, 3, 4, 5]);
 
     // Shrink to four by removing the leader.
     let leader = cluster.leader().await;
     cluster.remove(leader).await;
-    load.wait_for_grants(GRANTS_PER_STEP).await;
+    load.wait_for_grants(grants_per_step()).await;
     assert!(!cluster.voters().await.contains(&node_id(leader)));
 
     // Replace a dead node with one that has a new id and an empty disk.
@@ -56,12 +62,12 @@ async fn growing_and_shrinking_under_load_loses_no_session_and_grants_nothing_tw
     let replacement = 5;
     cluster.join(replacement, JoinAs::Voter).await;
     cluster.remove(dead).await;
-    load.wait_for_grants(GRANTS_PER_STEP).await;
+    load.wait_for_grants(grants_per_step()).await;
 
     // Shrink to three.
     let follower = cluster.follower().await;
     cluster.remove(follower).await;
-    load.wait_for_grants(GRANTS_PER_STEP).await;
+    load.wait_for_grants(grants_per_step()).await;
     let voters = cluster.voters().await;
     assert_eq!(voters.len(), 3, "{voters:?}");
     assert!(voters.contains(&node_id(replacement)), "{voters:?}");
@@ -72,18 +78,18 @@ async fn growing_and_shrinking_under_load_loses_no_session_and_grants_nothing_tw
 }
 
 /// `cluster_tests::disks` tests the same without load.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_member_that_loses_its_disk_under_load_is_rejected_until_it_is_added_again() {
     let mut cluster = Cluster::start(3).await;
-    let load = Load::start(&cluster, SESSIONS).await;
-    load.wait_for_grants(GRANTS_PER_STEP).await;
+    let load = Load::start(&cluster, sessions()).await;
+    load.wait_for_grants(grants_per_step()).await;
 
     for role in [Role::Follower, Role::Leader] {
         let victim = if role == Role::Leader { cluster.leader().await } else { cluster.follower().await };
         cluster.stop(victim).await;
         cluster.lose_disk(victim);
-        load.wait_for_grants(GRANTS_PER_STEP).await;
+        load.wait_for_grants(grants_per_step()).await;
 
         // Restart it with its old configuration, including `--bootstrap`.
         cluster.launch(victim).await;
@@ -91,14 +97,14 @@ async fn a_member_that_loses_its_disk_under_load_is_rejected_until_it_is_added_a
         let failure = failure.expect("the node detects its lost disk in time");
         assert!(failure.contains("disk id differs"), "{failure}");
         cluster.stop(victim).await;
-        load.wait_for_grants(GRANTS_PER_STEP).await;
+        load.wait_for_grants(grants_per_step()).await;
 
         // Remove it and add it again. After the removal, the cluster no longer relies on its lost votes and
         // entries.
         cluster.remove(victim).await;
-        load.wait_for_grants(GRANTS_PER_STEP).await;
+        load.wait_for_grants(grants_per_step()).await;
         cluster.join(victim, JoinAs::Voter).await;
-        load.wait_for_grants(GRANTS_PER_STEP).await;
+        load.wait_for_grants(grants_per_step()).await;
         assert_eq!(cluster.voters().await, [1, 2, 3]);
     }
     let grants = load.stop_and_verify().await;
@@ -107,15 +113,15 @@ async fn a_member_that_loses_its_disk_under_load_is_rejected_until_it_is_added_a
 }
 
 /// `failover.rs` tests restarts without load.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_rolling_restart_under_load_loses_no_session_and_grants_nothing_twice() {
     let mut cluster = Cluster::start(3).await;
-    let load = Load::start(&cluster, SESSIONS).await;
+    let load = Load::start(&cluster, sessions()).await;
 
     for at in [0, 1, 2] {
         cluster.stop(at).await;
-        load.wait_for_grants(GRANTS_PER_STEP).await;
+        load.wait_for_grants(grants_per_step()).await;
         cluster.start_all().await;
         // Let this member catch up before stopping the next.
         let leader_applied = cluster.node(cluster.leader().await).service().status().applied_index;
@@ -123,7 +129,7 @@ async fn a_rolling_restart_under_load_loses_no_session_and_grants_nothing_twice(
             (cluster.node(at).service().status().applied_index >= leader_applied).then_some(())
         })
         .await;
-        load.wait_for_grants(GRANTS_PER_STEP).await;
+        load.wait_for_grants(grants_per_step()).await;
     }
 
     let grants = load.stop_and_verify().await;
@@ -174,8 +180,8 @@ fn expect_rejection(result: Result<ClusterStatus, LockError>, expected: &str) ->
 }
 
 /// `cluster_tests::reconfiguration` tests the same for a member that has only just died.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_change_that_would_stop_the_cluster_is_refused() {
     let mut cluster = Cluster::start(3).await;
 

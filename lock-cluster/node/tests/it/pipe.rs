@@ -347,8 +347,8 @@ async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
 
 /// Waits for a real deadline. `WriteDeadline` and `http::pipe::connection` test the rules with a paused
 /// clock.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_client_that_does_not_read_gets_backpressure_and_is_disconnected() {
     const KIB: usize = 1 << 10;
     const MIB: usize = 1 << 20;

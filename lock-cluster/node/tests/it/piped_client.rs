@@ -173,8 +173,8 @@ async fn a_pipe_that_breaks_under_a_waiter_is_replaced() {
 }
 
 /// The client retries for four seconds before it reports this.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_server_without_pipes_is_reported_by_its_url() {
     let proxy = Proxy::to(&format!("http://127.0.0.1:{}", testkit::free_ports(1)[0])).await;
     proxy.reject_upgrades();

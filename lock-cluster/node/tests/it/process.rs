@@ -44,7 +44,7 @@ pub(crate) async fn wait_for_leader(cluster: &ClusterClient, timeout: Duration) 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
-    const KILLS: u32 = if thorough::enabled!() { 2 } else { 1 };
+    let kills: u32 = if testkit::is_thorough() { 2 } else { 1 };
     let members = lock_members(3);
     let root_dir = tempfile::tempdir().expect("a temporary directory");
     let mut nodes = start_all(&members, root_dir.path()).await;
@@ -56,7 +56,7 @@ async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
     let mut last_token = held.fencing_token();
 
     // Kill the leader, get a grant from its successor, and restart the killed node.
-    for _ in 0..KILLS {
+    for _ in 0..kills {
         let leader = wait_for_leader(&cluster, DEADLINE).await;
         nodes[leader].kill().await;
         let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted by the others");

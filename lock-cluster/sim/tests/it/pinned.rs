@@ -17,8 +17,8 @@ fn assert_no_violations(seed: u64, nodes: u64) {
 
 /// The cluster makes one membership change at a time, because openraft can panic if two overlap and one of
 /// them removes the leader.
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn membership_changes_are_serialized() {
     for seed in [82, 113, 128] {
         assert_no_violations(seed, 5);
@@ -27,8 +27,8 @@ fn membership_changes_are_serialized() {
 
 /// A learner can become the leader after a crash during a membership change. It must accept membership
 /// changes like any other leader, or the interrupted change cannot be undone.
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_learner_that_leads_can_be_made_a_voter() {
     assert_no_violations(5046, 5);
 }

@@ -27,44 +27,44 @@ fn assert_found(plant: Plant, check: &str, seed_max: u64) {
     assert!(seeds.any(finds_bug), "{check} does not find {plant:?} in {seed_max} seeds");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_grant_without_a_durable_majority_is_found_in_the_replicas() {
     assert_found(Plant::AcknowledgeBeforeFlush, "agreement", 200);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_grant_without_a_durable_majority_is_found_by_the_clients() {
     assert_found(Plant::AcknowledgeBeforeFlush, "history", 200);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_grant_without_a_durable_majority_is_not_linearizable() {
     assert_found(Plant::AcknowledgeBeforeFlush, "linear", 200);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_without_the_remembered_answers_is_found_in_the_replicas() {
     assert_found(Plant::ForgetAnswersInSnapshots, "agreement", 60);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_without_the_remembered_answers_is_found_by_the_clients() {
     assert_found(Plant::ForgetAnswersInSnapshots, "history", 60);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn an_expiry_that_ignores_keep_alives_is_found_by_the_clients() {
     assert_found(Plant::ExpireRegardless, "history", 10);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn deadlines_that_suit_only_loopback_are_found_while_faults_last() {
     assert_found(Plant::LoopbackDeadlines, "progress", 20);
 }

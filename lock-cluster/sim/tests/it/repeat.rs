@@ -2,10 +2,10 @@
 
 use lock_sim::{Plan, run};
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_seed_repeats_bit_for_bit() {
-    let seeds: &[u64] = if thorough::enabled!() { &[1, 7, 42] } else { &[1] };
+    let seeds: &[u64] = if testkit::is_thorough() { &[1, 7, 42] } else { &[1] };
     for &seed in seeds {
         let plan = Plan::new(seed);
         let first = run(&plan);
@@ -17,8 +17,8 @@ fn a_seed_repeats_bit_for_bit() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_readable_trace_does_not_change_the_run() {
     let plan = Plan::new(3);
     let hash_only = run(&plan);
@@ -29,8 +29,8 @@ fn a_readable_trace_does_not_change_the_run() {
     assert_eq!(with_text.lines.len() as u64, with_text.events);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn different_seeds_produce_different_runs() {
     assert_ne!(run(&Plan::new(1)).hash, run(&Plan::new(2)).hash);
 }

@@ -11,15 +11,15 @@ use lock_sim::scenarios::{
 const SESSION_TTL: Duration = Duration::from_secs(6);
 
 fn seeds() -> RangeInclusive<u64> {
-    if thorough::enabled!() { 1..=20 } else { 1..=2 }
+    if testkit::is_thorough() { 1..=20 } else { 1..=2 }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
     let three_nodes = (1..=20).map(|seed| (seed, 3));
     let five_nodes = (21..=30).map(|seed| (seed, 5));
-    let sample_size = if thorough::enabled!() { usize::MAX } else { 4 };
+    let sample_size = if testkit::is_thorough() { usize::MAX } else { 4 };
     for (seed, nodes) in testkit::sample(three_nodes.chain(five_nodes), sample_size) {
         let result = elections(seed, nodes);
 
@@ -51,8 +51,8 @@ fn an_acquire_that_has_to_wait_shares_the_log_entry_of_the_release_before_it() {
     assert!(entries <= 60, "50 hand-overs needed {entries} entries");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_stops_hands_over_also_if_any_follower_has_just_failed() {
     for nodes in [3, 5] {
         let failures = (0..nodes - 1).flat_map(|follower| [Mishap::Crash(follower), Mishap::Pause(follower)]);
@@ -82,8 +82,8 @@ fn a_new_leader_that_is_never_answered_is_soon_not_ready() {
 }
 
 /// For comparison: a session with the default TTL survives 3.3 seconds (two thirds of it) without a commit.
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_cluster_commits_again_after_large_messages_or_open_connections_are_lost() {
     let round_trips_ms = [20; 3];
     let flushes_ms = [2; 3];

@@ -7,7 +7,7 @@ use lock_sim::{Counts, Plan, run};
 
 fn assert_no_violations(seeds: RangeInclusive<u64>, nodes: u64) {
     let mut counts = Counts::new();
-    let sample_size = if thorough::enabled!() { usize::MAX } else { 3 };
+    let sample_size = if testkit::is_thorough() { usize::MAX } else { 3 };
     let seeds = testkit::sample(seeds, sample_size);
     let runs = seeds.len() as u64;
 
@@ -32,38 +32,38 @@ fn assert_no_violations(seeds: RangeInclusive<u64>, nodes: u64) {
     assert!(counts["windows of history explained"] > counts["windows of history skipped"], "{counts:?}");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn three_nodes_with_seeds_between_1_and_60() {
     assert_no_violations(1..=60, 3);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn three_nodes_with_seeds_between_61_and_120() {
     assert_no_violations(61..=120, 3);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn three_nodes_with_seeds_between_121_and_180() {
     assert_no_violations(121..=180, 3);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn three_nodes_with_seeds_between_181_and_240() {
     assert_no_violations(181..=240, 3);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn five_nodes_with_seeds_between_241_and_270() {
     assert_no_violations(241..=270, 5);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn five_nodes_with_seeds_between_271_and_300() {
     assert_no_violations(271..=300, 5);
 }

@@ -14,7 +14,7 @@ use crate::support::{CHARGED_ONCE, Fixture, RequestExt, Totals};
 const STRATEGIES: [&str; 4] = ["none", "process", "optimistic", "atomic"];
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn every_card_that_pays_is_charged_once_with_stable_keys(db: TestDb) {
         let fixture = Fixture::start(&db).await;
@@ -82,7 +82,7 @@ testkit::for_each_engine! {
 }
 
 testkit::for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn one_request_can_name_a_thousand_payments_with_the_longest_ids(db: TestDb) {
         let fixture = Fixture::start(&db).await;
 

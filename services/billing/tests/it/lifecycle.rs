@@ -55,7 +55,7 @@ testkit::for_each_engine! {
     }
 
     /// The request waits six seconds for the lost call's lease to expire.
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_single_capture_resolves_a_batch_whose_response_was_lost(db: TestDb) {
         let fixture = Fixture::start(&db).await;
 

@@ -157,7 +157,7 @@ async fn assert_reconciled(db: &TestDb, rows: &Db, faults: &[&str]) {
 }
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn the_gateways_decision_is_stored_and_reported(db: TestDb) {
         let (fixture, rows) = start(&db).await;

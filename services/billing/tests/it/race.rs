@@ -49,7 +49,7 @@ testkit::for_each_engine! {
         }
 
         // The duplicates of one payment may also use different strategies.
-        let rounds = if thorough::enabled!() { 5 } else { 1 };
+        let rounds = if testkit::is_thorough() { 5 } else { 1 };
         for round in 0..rounds {
             let id = format!("p-mixed-{round}");
             assert_duplicates_charge_once(&fixture, &id, &["raft", "atomic", "optimistic"]).await;

@@ -29,7 +29,7 @@ async fn wait_for_refunded_total(fixture: &Fixture, id: &str, total_minor: i64) 
 }
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn an_unknown_outcome_is_never_a_decline_and_can_be_retried(db: TestDb) {
         let fixture = Fixture::start(&db).await;

@@ -155,8 +155,8 @@ async fn a_phone_can_answer_but_only_the_presenter_can_ask() {
     assert_eq!(answer(&door, "sold", "a", 0).await, 200);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_poll_of_a_closed_page_ends_also_while_no_other_page_is_open() {
     let door = FrontDoor::start(config()).await;
     // This page never opens an event stream, so the front door considers it closed.

@@ -242,8 +242,8 @@ async fn an_unknown_event_is_404() {
     assert_eq!(door.get("/v1/audit/NOT-AN-ID").await.status(), 400);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn payments_are_looked_up_a_thousand_at_a_time() {
     let purchase = |n: u32| {
         json!({
@@ -422,8 +422,8 @@ async fn the_audit_of_the_shop_searches_all_carts_only_for_an_event_whose_list_i
     assert_eq!(reads, ["ball?listed_only=true", "fair", "gala?listed_only=true"]);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_audit_waits_longer_for_an_events_records_than_other_calls_do() {
     let records = async || {
         tokio::time::sleep(std::time::Duration::from_secs(11)).await;

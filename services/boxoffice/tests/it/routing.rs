@@ -406,8 +406,8 @@ async fn a_fault_is_armed_on_every_instance_of_its_service() {
     assert_eq!(problem["type"], "/problems/unknown-fault-point");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
     let never_responds = axum::routing::put(std::future::pending::<()>).delete(async || ());
     let instance = Stub::start(Router::new().route("/v1/faults/{*point}", never_responds));
@@ -431,8 +431,8 @@ async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
     wait_for_request("DELETE").await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn waiting_purchases_leave_room_for_other_requests() {
     /// The front door's limit on in-flight purchases.
     const PURCHASES_MAX: usize = 3584;

@@ -319,8 +319,8 @@ async fn a_buyer_who_times_out_in_the_queue_is_told_to_retry() {
     assert_eq!(count_purchases(&shop, "waiter").await, 0);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_queued_request_gets_the_response_of_a_duplicate_that_overtook_it() {
     let shop = shop_without_permits(Duration::from_secs(3)).await;
     let body = order("ann", 1);
@@ -339,8 +339,8 @@ async fn a_queued_request_gets_the_response_of_a_duplicate_that_overtook_it() {
     .await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_backlog_of_several_full_batches_is_captured_once() {
     // The capture worker sends at most 100 payments per call.
     const PURCHASES: i64 = 250;

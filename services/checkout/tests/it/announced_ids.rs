@@ -33,7 +33,7 @@ async fn assert_survives_busy_inventory(shop: &Shop, id: &str) {
 }
 
 for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn an_id_returned_to_a_retry_stays_valid(db: TestDb) {
         let shop = open_shop(db, LONG_TIMEOUT).await;

@@ -59,7 +59,7 @@ async fn post(shop: &Shop, body: impl Into<String>, headers: &[(&str, &[u8])]) -
 }
 
 for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn bad_input_gets_a_specific_error_and_has_no_effect(db: TestDb) {
         let shop = Shop::open(db, 100).await;

@@ -15,7 +15,7 @@ use crate::mock::{Call, Fault, HoldState, PRICE_MINOR, PaymentState};
 use crate::shop::{LONG_TIMEOUT, Shop, order};
 
 for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn a_purchase_ends_with_tickets_and_one_charge(db: TestDb) {
         let shop = Shop::open(db, 10).await;
@@ -368,7 +368,7 @@ for_each_engine! {
 }
 
 for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_slow_driver_keeps_its_lease(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
             // A shorter lease would expire if the machine stalled for two seconds.

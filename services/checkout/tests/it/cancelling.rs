@@ -31,7 +31,7 @@ async fn buy_until_sold(shop: &Shop) -> String {
 }
 
 for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn a_completed_purchase_is_refunded_in_full_and_once(db: TestDb) {
         let shop = Shop::open_two_instances(db, 5).await;

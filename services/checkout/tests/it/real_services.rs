@@ -165,7 +165,7 @@ fn count_by_status_and_slug(replies: &[Reply]) -> BTreeMap<(u16, &str), usize> {
 }
 
 for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn every_card_is_charged_once_or_not_at_all(db: TestDb) {
         let shop = Shop::start(db).await;

@@ -126,7 +126,7 @@ for_each_engine! {
         assert_eq!(mock.recorded_calls().len() - calls_before, 20 * SALE_STEPS);
     }
 
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_stuck_purchase_is_retried_with_backoff(db: TestDb) {
         let mock = MockServices::with_stock(100).await;
         let store = open(&db).await;

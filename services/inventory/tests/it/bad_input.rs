@@ -126,7 +126,7 @@ fn event_cases() -> Vec<Case> {
 }
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn bad_input_gets_a_specific_error_and_holds_nothing(db: TestDb) {
         let shop = Shop::open(&db, 1).await;

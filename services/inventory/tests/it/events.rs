@@ -24,7 +24,7 @@ async fn page_while_creating_events(shop: &Shop, limit: usize, filter: &str) -> 
 }
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn an_event_is_created_once_and_the_same_request_finds_it(db: TestDb) {
         let shop = Shop::open(&db, 2).await;

@@ -116,7 +116,7 @@ testkit::for_each_engine! {
             shop.create_event(&a, 70).await;
             shop.create_event(&b, 70).await;
 
-            let hold_count = if thorough::enabled!() { 60 } else { 10 };
+            let hold_count = if testkit::is_thorough() { 60 } else { 10 };
             for number in 0..hold_count {
                 let order = cart_with_ttl(50, "ann", &[(&a, 1), (&b, 1)]);
                 shop.place(0, &format!("h-{strategy}-{number}"), &order, strategy).await.is(201);

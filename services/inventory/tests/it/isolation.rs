@@ -63,8 +63,8 @@ async fn only_serializable_notices_an_outdated_read_whatever_the_other_buyer_use
     shop.close().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_breakpoint_may_outlast_the_transaction_and_retry_timeouts() {
     let Some(db) = testkit::postgres().await else { return };
     let shop = Shop::open_with(&db, 1, |config| config.guard.lock_wait = Duration::from_secs(4)).await;

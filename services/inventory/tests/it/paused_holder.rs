@@ -88,8 +88,8 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_the_checked_str
 }
 
 /// A Consul session lasts 10 to 20 seconds, even if its client wants a shorter TTL.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn after_a_long_pause_consul_never_oversells() {
     let Some(consul) = LockServer::start("consul").await else { return };
     let db = testkit::sqlite();

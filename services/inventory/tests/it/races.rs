@@ -12,13 +12,16 @@ const BUYERS: usize = 150;
 /// How many buyers get a seat if nothing is oversold.
 const WINNERS: usize = CAPACITY as usize;
 const LOSERS: usize = BUYERS - WINNERS;
-const ROUNDS: usize = if thorough::enabled!() { 3 } else { 1 };
+
+fn rounds() -> usize {
+    if testkit::is_thorough() { 3 } else { 1 }
+}
 
 testkit::for_each_engine! {
     async fn atomic_and_optimistic_sell_exactly_the_capacity(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in [Strategy::Atomic, Strategy::Optimistic] {
-            for round in 0..ROUNDS {
+            for round in 0..rounds() {
                 let event = format!("e-{strategy}-{round}");
                 shop.create_event(&event, CAPACITY).await;
 
@@ -36,7 +39,7 @@ testkit::for_each_engine! {
 
     async fn a_mutex_is_sufficient_for_one_instance(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
-        for round in 0..ROUNDS {
+        for round in 0..rounds() {
             let event = format!("e-{round}");
             shop.create_event(&event, CAPACITY).await;
 

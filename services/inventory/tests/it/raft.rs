@@ -77,7 +77,7 @@ async fn sell_while_holder_is_paused(shop: &Shop, event: &str, strategy: Strateg
 }
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn sales_continue_when_the_lock_cluster_has_lost_its_data(db: TestDb) {
         let mut cluster = LockCluster::start(1).await;
@@ -268,7 +268,7 @@ testkit::for_each_engine! {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop(&cluster, &db).await;
         let strategies = [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic];
-        let rounds = if thorough::enabled!() { 3 } else { 1 };
+        let rounds = if testkit::is_thorough() { 3 } else { 1 };
 
         for round in 0..rounds {
             // Each buyer sends three requests against a limit of two. Every fourth request releases its hold.

@@ -69,8 +69,8 @@ async fn assert_sales_pause(
     assert_eq!(audit.sold, 1 + strategies.len() as i64);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn on_a_standby_and_on_a_read_only_server_nothing_is_done_and_no_part_is_ready() {
     let Some(db) = testkit::own_postgres().await else { return };
     let shop = AllInOne::in_database(db).await;
@@ -109,8 +109,8 @@ async fn can_mount(folder: &Path) -> bool {
     with_a_small_disk(folder, "true").output().await.is_ok_and(|output| output.status.success())
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
     // Lock cluster members exit on a full disk, so their folders are linked to another file system.
     const START_SCRIPT: &str =
@@ -146,11 +146,11 @@ async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
     assert_sales_pause(&ApiClient::at(&ports), "full", &["raft", "atomic"], fill_disk, free_disk).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn startup_reports_insufficient_disk_space() {
     let mut cases = vec![assert_startup_logs(0, "the disk is full")];
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         // This case takes seconds, because it waits for the startup warning.
         cases.push(assert_startup_logs(240, "the shop cannot sell yet"));
     }
@@ -188,8 +188,8 @@ async fn assert_startup_logs(free_kib: u32, expected: &str) {
     assert!(log.lines().last().unwrap().contains("the disk"), "{log}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_shop_whose_files_cannot_grow_is_not_ready() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -236,8 +236,8 @@ async fn without_its_database_files_the_shop_sells_nothing_and_says_why() {
     assert!(checks["checks"]["database"]["detail"].as_str().unwrap().contains("was deleted"), "{checks}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_shop_whose_folder_is_emptied_or_removed_exits_and_says_why() {
     for keeps_folder in [true, false] {
         let dir = tempfile::tempdir().unwrap();

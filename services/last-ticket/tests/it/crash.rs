@@ -14,9 +14,18 @@ use crate::support::client::assert_audit_passes;
 use crate::support::crowd::{assert_allowed, outcomes};
 use crate::support::{ApiClient, Crowd, RetryPolicy, free_ports, order, program};
 
-const CAPACITY: u32 = if thorough::enabled!() { 60 } else { 30 };
-const BUYERS: u32 = if thorough::enabled!() { 200 } else { 60 };
-const SALES_BEFORE_KILL: u64 = if thorough::enabled!() { 15 } else { 5 };
+fn capacity() -> u32 {
+    if testkit::is_thorough() { 60 } else { 30 }
+}
+
+fn buyers() -> u32 {
+    if testkit::is_thorough() { 200 } else { 60 }
+}
+
+fn sales_before_kill() -> u64 {
+    if testkit::is_thorough() { 15 } else { 5 }
+}
+
 /// Sales that fit on the small disk.
 const FIRST_SALES: usize = 3;
 /// The shop's default time for which it holds a purchase's seats.
@@ -35,14 +44,14 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     let ports = free_ports();
     let api = ApiClient::at(&ports);
     let mut program = program::start(dir.path(), &ports).await;
-    let event = api.event("crash", CAPACITY).await;
-    let orders: Vec<Order> = (0..BUYERS)
+    let event = api.event("crash", capacity()).await;
+    let orders: Vec<Order> = (0..buyers())
         .map(|index| Order { card: card(index), ..order(Strategy::Raft, "crash", index, &[(&event, 1)]) })
         .collect();
 
     // Kill the shop in the middle of the burst.
     let mut crowd = Crowd::start(&api.shop, orders.clone(), RetryPolicy::AfterStall);
-    crowd.wait_for_sales(SALES_BEFORE_KILL).await;
+    crowd.wait_for_sales(sales_before_kill()).await;
     // A retry after the kill would look like an interrupted request.
     crowd.stop_retrying();
     program.kill().await;
@@ -61,7 +70,7 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     eprintln!("in order after {:?}: {:?}", restarted_at.elapsed(), audit.purchases);
     assert!(recovery_time < RECOVERY_TIMEOUT, "recovery took {recovery_time:?}, not counting stalls");
     assert_audit_passes(&audit);
-    assert_sales_are_durable(&api, &first_attempts, SALES_BEFORE_KILL).await;
+    assert_sales_are_durable(&api, &first_attempts, sales_before_kill()).await;
 
     // Buyers who got no response retry with the same key, and get no second ticket.
     let unanswered = first_attempts.iter().filter(|record| record.answer.is_silent());
@@ -70,21 +79,21 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     assert_allowed(&retried);
 
     // Seats of declined cards are available again; none is lost.
-    let late_orders = (0..CAPACITY).map(|index| order(Strategy::Raft, "late", index, &[(&event, 1)]));
+    let late_orders = (0..capacity()).map(|index| order(Strategy::Raft, "late", index, &[(&event, 1)]));
     let late_buyers = Crowd::start(&api.shop, late_orders.collect(), RetryPolicy::UntilFinal);
     assert_allowed(&late_buyers.records().await);
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
-    assert_eq!(audit.sold, i64::from(CAPACITY));
+    assert_eq!(audit.sold, i64::from(capacity()));
     let charges = api.charges_by_key(&event).await;
     assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
-    assert_sales_are_durable(&api, &[first_attempts, retried].concat(), SALES_BEFORE_KILL).await;
+    assert_sales_are_durable(&api, &[first_attempts, retried].concat(), sales_before_kill()).await;
 
     assert!(program.terminate(DEADLINE).await.success());
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_full_disk_loses_no_sale_and_failed_purchases_can_be_retried() {
     /// Not reduced for the quick run, because a small burst would not fill the disk.
     const BUYERS_TO_FILL: u32 = 200;

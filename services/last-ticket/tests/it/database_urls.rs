@@ -31,8 +31,8 @@ fn file_names(dir: &Path) -> Vec<OsString> {
     dir.read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect()
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_data_folder_can_have_any_name() {
     // These names have characters that are special in an SQLite URL. The second is not even UTF-8.
     let names: [&[u8]; 2] = [b"file:a %41 #b", b" what?mode=ro#%41\n\xff\xfe "];
@@ -52,8 +52,8 @@ async fn a_data_folder_can_have_any_name() {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn an_empty_variable_counts_as_not_set() {
     let dir = tempfile::tempdir().unwrap();
     let names = [
@@ -74,8 +74,8 @@ async fn an_empty_variable_counts_as_not_set() {
     assert!(dir.path().join("data/gateway.db").exists());
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn non_empty_psql_variables_complete_a_database_url() {
     let Some(db) = testkit::postgres().await else { return };
     let server: sqlx_postgres::PgConnectOptions = db.url().parse().unwrap();
@@ -99,8 +99,8 @@ async fn non_empty_psql_variables_complete_a_database_url() {
     sqlx::query("select 1 from event where event_id = 'gala'").fetch_one(&inventory).await.unwrap();
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn hostaddr_in_a_url_takes_precedence_over_its_variable() {
     let Some(db) = testkit::own_postgres().await else { return };
     let start_gateway = |parameters: &str| {

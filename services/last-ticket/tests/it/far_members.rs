@@ -47,8 +47,8 @@ impl Sale {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn every_seat_is_sold_once_although_the_leaders_host_is_killed() {
     let mut deployment =
         Deployment::start_with(Topology::Embedded, None, &[("SESSION_TTL_MS", "5000")]).await;

@@ -12,8 +12,8 @@ use crate::support::{AllInOne, ApiClient, SharedShop, free_ports, program};
 
 const PRESENTER_TOKEN: &str = "what-the-presenter-knows";
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_printed_line_buys_the_last_ticket_after_each_start() {
     if !can_paste() {
         return;
@@ -74,8 +74,8 @@ async fn many_first_buyers_create_the_example_event_once() {
     send_retrying(request).await.problem(422, "unknown-event");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn an_invalid_request_gets_an_example_that_works() {
     if !can_paste() {
         return;

@@ -39,8 +39,8 @@ fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     names.filter(|name| !name.is_empty() && *name != "help")
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_short_help_fits_on_one_screen_and_the_long_one_has_headings() {
     // Visit the four programs and, recursively, their subcommands.
     let mut commands = ["last-ticket", "loadtest", "lock-node", "lockctl"].map(String::from).to_vec();

@@ -23,7 +23,7 @@ const QUICK_RECOVERY: &[(&str, &str)] =
     &[("STRATEGY", "atomic"), ("RECOVERY_STALE_MS", "500"), ("RECOVERY_EVERY_MS", "50")];
 
 for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn killed_after_any_step_the_purchase_is_finished_without_the_client(db: TestDb) {
         let mut shop = Deployment::start_with(Topology::Balanced, Some(db), NO_RECOVERY).await;
         let api = shop.api.clone();

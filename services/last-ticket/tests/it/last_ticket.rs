@@ -7,14 +7,18 @@ use crate::support::crowd::{assert_allowed, assert_retries_are_excused, outcomes
 use crate::support::{AllInOne, Crowd, RetryPolicy, order};
 
 const BUYERS: u32 = 50;
-const REPETITIONS: u32 = if thorough::enabled!() { 200 } else { 4 };
+
+fn repetition_count() -> u32 {
+    if testkit::is_thorough() { 200 } else { 4 }
+}
+
 /// Repetitions that run at the same time: different events wait for different locks.
 const CONCURRENT_REPETITIONS: usize = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_ticket_is_sold_once_in_each_repetition() {
     let shop = AllInOne::on_sqlite().await;
-    sells_the_last_ticket_once(&shop, BUYERS, REPETITIONS).await;
+    sells_the_last_ticket_once(&shop, BUYERS, repetition_count()).await;
     shop.stop().await;
 }
 

@@ -37,8 +37,8 @@ async fn a_restart_keeps_the_data_and_replays_earlier_purchases() {
     assert!(program.interrupt(DEADLINE).await.success(), "Ctrl-C exits cleanly");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -115,8 +115,8 @@ async fn the_startup_error_names_a_port_that_is_in_use() {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_shop_accepts_only_allowed_host_names() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();

@@ -46,8 +46,8 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_leader_without_its_followers_has_no_majority() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;

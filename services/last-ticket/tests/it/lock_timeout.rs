@@ -10,8 +10,8 @@ use crate::support::{ApiClient, free_ports, program};
 /// more for the lock.
 const BUYERS: u32 = 100;
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_lock_wait_timeout_stays_retryable_after_a_long_wait_in_the_queue() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();

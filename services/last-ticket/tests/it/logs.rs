@@ -39,8 +39,8 @@ async fn assert_warnings_name_their_requests(shop: &mut ShopConsole, api: &ApiCl
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_misspelled_level_is_reported_and_each_warning_names_its_request() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -52,8 +52,8 @@ async fn a_misspelled_level_is_reported_and_each_warning_names_its_request() {
     assert_warnings_name_their_requests(&mut shop, &ApiClient::at(&ports)).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn with_tracing_warnings_still_name_their_request_and_export_failures_are_logged() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();

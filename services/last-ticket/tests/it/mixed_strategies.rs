@@ -11,18 +11,27 @@ use crate::support::crowd::{CONTENDED, assert_allowed, assert_retries_are_excuse
 use crate::support::{AllInOne, Crowd, RetryPolicy, order};
 
 const STRATEGIES: [Strategy; 3] = [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic];
+
 /// More seats than the buyers of two strategies want, so the third one must sell some, too.
-const SEATS: u32 = BUYERS * 7 / 10;
-const BUYERS: u32 = if thorough::enabled!() { 150 } else { 30 };
-const ROUNDS: u32 = if thorough::enabled!() { 3 } else { 1 };
+fn seats() -> u32 {
+    buyers() * 7 / 10
+}
+
+fn buyers() -> u32 {
+    if testkit::is_thorough() { 150 } else { 30 }
+}
+
+fn rounds() -> u32 {
+    if testkit::is_thorough() { 3 } else { 1 }
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mixed_strategies_sell_every_seat_once() {
     assert_sells_every_seat_once(AllInOne::on_sqlite().await).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn mixed_strategies_sell_every_seat_once_on_postgres() {
     if let Some(shop) = AllInOne::on_postgres().await {
         assert_sells_every_seat_once(shop).await;
@@ -34,10 +43,10 @@ fn strategy_of(buyer: u32) -> Strategy {
 }
 
 async fn assert_sells_every_seat_once(shop: AllInOne) {
-    let rounds = std::env::var("MIXED_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
+    let rounds = std::env::var("MIXED_ROUNDS").map_or(rounds(), |rounds| rounds.parse().unwrap());
     for round in 1..=rounds {
-        let event = shop.api.event(&format!("mixed-{round}"), SEATS).await;
-        let orders = (0..BUYERS).map(|index| {
+        let event = shop.api.event(&format!("mixed-{round}"), seats()).await;
+        let orders = (0..buyers()).map(|index| {
             let order = order(strategy_of(index), "mixed", index, &[(&event, 1)]);
             // Delay the lock-free strategies, or they would finish before the first lock is granted.
             let pause = format!("inventory.critical-section=delay={}ms", 5 * index);
@@ -64,8 +73,8 @@ async fn assert_sells_every_seat_once(shop: AllInOne) {
 
         let audit = shop.api.settled_audit(&event).await;
         assert_audit_passes(&audit);
-        assert_eq!(audit.sold, i64::from(SEATS), "round {round}");
-        assert_eq!(audit.charged, i64::from(SEATS), "round {round}");
+        assert_eq!(audit.sold, i64::from(seats()), "round {round}");
+        assert_eq!(audit.charged, i64::from(seats()), "round {round}");
     }
     shop.stop().await;
 }
@@ -99,7 +108,7 @@ impl LockServers {
 }
 
 testkit::for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn no_pair_of_correct_strategies_rejects_a_buyer_or_counts_a_stale_token(db: TestDb) {
         let Some(servers) = LockServers::start().await else { return };
         let (shop, strategies) = servers.shop(db).await;

@@ -14,8 +14,8 @@ use crate::support::client::{
     ApiClient, LOCK_WAIT, LONG_SESSION_TTL, assert_audit_passes, cart, local_url, send, send_retrying,
 };
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn other_buyers_cannot_buy_a_scenes_event() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
@@ -35,7 +35,7 @@ async fn other_buyers_cannot_buy_a_scenes_event() {
 }
 
 testkit::for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_cart_blocked_by_a_breakpoint_does_not_block_its_other_event(db: TestDb) {
         let has_row_locks = db.url().starts_with("postgres");
         let shop = AllInOne::in_database(db).await;
@@ -94,8 +94,8 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(api: &ApiClient, strategy: &s
 
 /// The front door's unit tests cover the eviction rule. This test exceeds the vote limit, to check that the
 /// front door really tells clients apart by their connection.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn flooding_a_vote_neither_closes_it_nor_evicts_other_clients_votes() {
     let shop = AllInOne::on_sqlite().await;
     scene::start_retrying(&shop.api, "sell-twice", "raft", "stable").await.is(200);
@@ -175,7 +175,7 @@ async fn fence_rows(url: &str) -> Vec<String> {
 }
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn a_request_that_has_done_nothing_leaves_no_row_in_a_fence(db: TestDb) {
         let urls = ["checkout", "billing"].map(|service| db.url_for(service));

@@ -46,8 +46,8 @@ async fn kill_and_restart(server: &mut LockServer) {
     server.start_again().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed() {
     let servers =
         tokio::join!(LockServer::start("redis"), LockServer::start("etcd"), LockServer::start("consul"));
@@ -87,8 +87,8 @@ async fn an_unconfigured_lock_server_is_reported_as_a_permanent_error() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn sales_continue_after_postgres_was_restarted() {
     let Some(db) = testkit::own_postgres().await else { return };
     let shop = AllInOne::in_database(db).await;

@@ -24,8 +24,8 @@ fn spawn(command: &mut Command, stdout: impl Into<Stdio>, stderr: impl Into<Stdi
     command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).kill_on_drop(true).spawn().unwrap()
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_lines_are_counted() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -50,8 +50,8 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
     assert!(dropped > Some(0), "{metrics}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -73,8 +73,8 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     assert_eq!(end_of(shop, Some("TERM")).await.status.code(), Some(0));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_standalone_server_runs_with_closed_or_stalled_outputs() {
     let (_reader, stalled) = full_pipe().await;
     for output in [stalled, closed_pipe().into()] {
@@ -118,8 +118,10 @@ async fn printing_to_a_closed_pipe_exits_quietly() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 async fn printing_to_a_full_disk_fails_the_command() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/dev/full");
+    }
     for words in printing_commands() {
         let output = end_of(spawn_line(&words, full_disk(), Stdio::piped()), None).await;
         assert!(matches!(output.status.code(), Some(1 | 3)), "{words}: {output:?}");
@@ -127,8 +129,8 @@ async fn printing_to_a_full_disk_fails_the_command() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_error_keeps_its_exit_status_when_stderr_is_closed_or_stalled() {
     let (_reader, stalled) = full_pipe().await;
     let mut children = Vec::new();
@@ -152,8 +154,8 @@ async fn an_error_keeps_its_exit_status_when_stderr_is_closed_or_stalled() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn sigterm_stops_a_judge_whose_verdict_is_not_read() {
     let (_reader, stdout) = full_pipe().await;
     let mut judge = spawn_line("last-ticket exercise 1 --lang en -- echo hello", stdout, Stdio::piped());

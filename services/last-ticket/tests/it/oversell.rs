@@ -11,14 +11,19 @@ use crate::support::client::{cart, send_retrying};
 use crate::support::crowd::CONTENDED;
 use crate::support::{AllInOne, ApiClient};
 
-const CAPACITY: u32 = if thorough::enabled!() { 20 } else { 10 };
-const BUYERS: u32 = if thorough::enabled!() { 150 } else { 50 };
+fn capacity() -> u32 {
+    if testkit::is_thorough() { 20 } else { 10 }
+}
+
+fn buyers() -> u32 {
+    if testkit::is_thorough() { 150 } else { 50 }
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raft_atomic_and_optimistic_sell_every_seat_once() {
     let shop = AllInOne::on_sqlite().await;
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic] {
-        assert_sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
+        assert_sells_every_seat_once(&shop, strategy, capacity(), buyers()).await;
     }
     shop.stop().await;
 }
@@ -30,9 +35,9 @@ async fn without_a_lock_concurrent_buyers_oversell_and_the_report_counts_it() {
     let shop = AllInOne::on_sqlite().await;
     assert_oversells(&shop.api, Strategy::None).await;
 
-    let report = run_retrying(&shop, Strategy::None, CAPACITY, BUYERS).await;
+    let report = run_retrying(&shop, Strategy::None, capacity(), buyers()).await;
     assert_eq!(report.fault, None, "no fault was injected");
-    let oversold = report.outcomes["201"] as i64 - i64::from(CAPACITY);
+    let oversold = report.outcomes["201"] as i64 - i64::from(capacity());
     assert_eq!(report.oversold, oversold, "{report:#?}");
     let expected_verdict = if oversold > 0 { Verdict::Damage } else { Verdict::Untested };
     assert_eq!(report.verdict, expected_verdict, "{}", report.reason);

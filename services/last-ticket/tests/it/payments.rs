@@ -49,7 +49,7 @@ async fn a_seat_is_sold_once_despite_an_error_after_commit_or_a_slow_gateway() {
     let error_faults =
         points.iter().flat_map(|point| [400, 503].map(|status| format!("{point}=error={status}")));
     // 6 s exceeds both billing's lease and checkout's call timeout.
-    let delays = if thorough::enabled!() { &["1s", "6s"][..] } else { &["1s"] };
+    let delays = if testkit::is_thorough() { &["1s", "6s"][..] } else { &["1s"] };
     let delay_faults = delays.iter().map(|delay| format!("gateway.before-charge=delay={delay}"));
 
     join_all(error_faults.chain(delay_faults).enumerate().map(async |(number, fault)| {

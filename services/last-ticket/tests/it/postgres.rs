@@ -13,18 +13,25 @@ use crate::support::crowd::outcomes;
 use crate::support::{AllInOne, ApiClient, Crowd, RetryPolicy, free_ports, order, program};
 
 const CAPACITY: u32 = 10;
-const BUYERS: u32 = if thorough::enabled!() { 80 } else { 30 };
+
+fn buyers() -> u32 {
+    if testkit::is_thorough() { 80 } else { 30 }
+}
+
 /// Ten buyers who click three times, and ten for whom the payment gateway's response is lost.
 const STORM: StormPlan = StormPlan { triples: 10, lost_replies: 10 };
 const LAST_TICKET_BUYERS: u32 = 30;
-const LAST_TICKET_ROUNDS: u32 = if thorough::enabled!() { 30 } else { 2 };
 
-#[thorough::only]
+fn last_ticket_rounds() -> u32 {
+    if testkit::is_thorough() { 30 } else { 2 }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn only_correct_strategies_sell_every_seat_once_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic, Strategy::Serializable] {
-        assert_sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
+        assert_sells_every_seat_once(&shop, strategy, CAPACITY, buyers()).await;
     }
     for strategy in [Strategy::None, Strategy::Process, Strategy::Transaction] {
         assert_oversells(&shop.api, strategy).await;
@@ -32,8 +39,8 @@ async fn only_correct_strategies_sell_every_seat_once_on_postgres() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_card_is_charged_twice_only_without_a_lock_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
     assert_charges_once(&shop, STORM).await;
@@ -41,11 +48,11 @@ async fn a_card_is_charged_twice_only_without_a_lock_on_postgres() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_last_ticket_is_sold_once_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
-    sells_the_last_ticket_once(&shop, LAST_TICKET_BUYERS, LAST_TICKET_ROUNDS).await;
+    sells_the_last_ticket_once(&shop, LAST_TICKET_BUYERS, last_ticket_rounds()).await;
     shop.stop().await;
 }
 
@@ -62,8 +69,8 @@ async fn assert_all_succeed(api: &ApiClient, strategy: Strategy, name: &str, sea
     assert_audit_passes(&api.settled_audit(&event).await);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
     for options in
         [r"-c default_transaction_isolation=repeatable\ read", "--default-transaction-isolation=serializable"]
@@ -84,8 +91,8 @@ async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn no_purchase_fails_after_the_server_has_ended_all_sessions() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
     for strategy in [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic] {

@@ -13,8 +13,8 @@ use crate::support::client::send_retrying;
 
 const TOKEN: &str = "the-lasting-token";
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_printed_link_can_be_exchanged_for_the_token_only_once() {
     let shop = AllInOne::on_sqlite().await;
     let ports = shop.api.ports();

@@ -30,8 +30,8 @@ async fn three_services_host_the_lock_cluster_and_a_rejected_member_stops_its_ho
     assert_eq!(status.code(), Some(1), "a refused member stops its service");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
     let mut deployment = Deployment::start(Topology::Embedded).await;
     let ports = deployment.api.ports().clone();

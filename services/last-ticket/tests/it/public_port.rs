@@ -237,8 +237,10 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
 async fn phones_reach_the_front_door_only() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("127.0.0.2");
+    }
     let presenter = PresenterArgs { presenter_token: Secret::new(TOKEN) };
     let shop = AllInOne::with_config(|config| {
         config.phones = true;
@@ -262,8 +264,8 @@ async fn phones_reach_the_front_door_only() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
@@ -291,8 +293,8 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_session() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
@@ -422,8 +424,8 @@ async fn buy_tickets(shop: Shop, event: EventId, fan: u32, deadline: Instant) ->
 }
 
 /// A stranger is a client without a token. Runs for three seconds, or for `STRANGER_SECONDS`.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases() {
     let seconds =
         std::env::var("STRANGER_SECONDS").map_or(3, |text| text.parse().expect("a number of seconds"));

@@ -26,7 +26,7 @@ async fn stock(api: &ApiClient, event: &str) -> Stock {
 }
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn cancelled_seats_return_only_with_resell_cancelled(db: TestDb) {
         let shop = AllInOne::in_database(db).await;
@@ -97,7 +97,7 @@ testkit::for_each_engine! {
 }
 
 testkit::for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn under_each_correct_strategy_cancellations_race_with_buyers(db: TestDb) {
         let Some(servers) = LockServers::start().await else { return };
         let (shop, strategies) = servers.shop(db).await;

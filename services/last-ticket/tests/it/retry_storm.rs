@@ -12,19 +12,21 @@ use crate::support::client::{assert_audit_passes, cart, send_retrying};
 use crate::support::crowd::{LOCK_UNAVAILABLE, outcomes};
 use crate::support::{AllInOne, ApiClient};
 
-const BUYERS: u32 = if thorough::enabled!() { 20 } else { 5 };
+fn buyers() -> u32 {
+    if testkit::is_thorough() { 20 } else { 5 }
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_raft_a_duplicate_gets_the_stored_response_and_no_second_charge() {
     let shop = AllInOne::on_sqlite().await;
-    assert_charges_once(&shop, StormPlan { triples: BUYERS, lost_replies: BUYERS }).await;
+    assert_charges_once(&shop, StormPlan { triples: buyers(), lost_replies: buyers() }).await;
     shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_lock_each_click_is_charged() {
     let shop = AllInOne::on_sqlite().await;
-    assert_charges_each_click(&shop.api, BUYERS).await;
+    assert_charges_each_click(&shop.api, buyers()).await;
     shop.stop().await;
 }
 

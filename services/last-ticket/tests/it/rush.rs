@@ -24,8 +24,8 @@ const CONNECTING_MAX: u64 = 100;
 const LONG_TIMEOUTS: [(&str, &str); 3] =
     [("LOCK_WAIT_MS", "60000"), ("SESSION_TTL_MS", "60000"), ("RECOVERY_STALE_MS", "60000")];
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_rest_of_the_shop_responds_while_the_queues_are_full() {
     testkit::allow_many_files();
     let dir = tempfile::tempdir().unwrap();
@@ -85,8 +85,8 @@ async fn the_rest_of_the_shop_responds_while_the_queues_are_full() {
     shop.kill().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn distant_members_and_a_paused_holder_do_not_block_other_events() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -114,8 +114,8 @@ async fn distant_members_and_a_paused_holder_do_not_block_other_events() {
     shop.kill().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_queue_of_an_instance_that_shuts_down_moves_to_the_other_one() {
     let mut shop = Deployment::start_with(Topology::Balanced, None, &[("LOCK_WAIT_MS", "60000")]).await;
     let api = &shop.api.clone();

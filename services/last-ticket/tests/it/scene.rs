@@ -68,8 +68,8 @@ async fn finish(api: &ApiClient, clicks: &str) -> Value {
     wait_for_scene(api, "the result", |scene| scene["result"].is_object()).await
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_reconnected_page_restarts_its_scene_and_keeps_the_votes() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
@@ -101,8 +101,8 @@ async fn a_reconnected_page_restarts_its_scene_and_keeps_the_votes() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_steps_work_across_processes() {
     let deployment = Deployment::start(Topology::Embedded).await;
     let api = &deployment.api;
@@ -149,12 +149,12 @@ async fn the_steps_work_across_processes() {
 /// write. These scenes take no lock, so the position of the first click does not matter.
 const INTERLEAVINGS: [&str; 6] = ["aabbba", "ababab", "aaabbb", "bbaaab", "bababa", "abbbaa"];
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it_is_serializable() {
     let Some(db) = testkit::postgres().await else { return };
     let shop = AllInOne::in_database(db).await;
-    let interleavings = if thorough::enabled!() { &INTERLEAVINGS[..] } else { &INTERLEAVINGS[..1] };
+    let interleavings = if testkit::is_thorough() { &INTERLEAVINGS[..] } else { &INTERLEAVINGS[..1] };
     for (protection, late_write) in [("transaction", "written"), ("serializable", "refused_change")] {
         start_retrying(&shop.api, "pay-twice", protection, "stable").await.problem(409, "action-refused");
         for clicks in interleavings {
@@ -235,8 +235,8 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_shop_without_faults_has_no_scenes() {
     let shop = AllInOne::with_config(|config| config.no_faults = true).await;
     start_retrying(&shop.api, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");

@@ -27,8 +27,8 @@ async fn assert_sells_after(after_start: impl FnOnce(), strategy: &str, variable
     send_retrying(api.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_consul_token_comes_from_a_variable_or_is_reloaded_from_a_file() {
     let token = LockServer::CONSUL_TOKEN;
     let acl_flags = format!(
@@ -46,8 +46,8 @@ async fn the_consul_token_comes_from_a_variable_or_is_reloaded_from_a_file() {
         .await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn redis_is_reached_over_tls() {
     let dir = tempfile::tempdir().unwrap();
     let port = testkit::free_ports(1)[0];

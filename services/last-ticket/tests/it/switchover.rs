@@ -19,8 +19,8 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of sales to wait for, both before and after a switchover.
 const SALES_PER_PHASE: usize = 30;
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn no_sold_ticket_is_lost_in_a_switchover() {
     let switchovers: u32 =
         std::env::var("SWITCHOVERS").map_or(1, |text| text.parse().expect("SWITCHOVERS is a number"));

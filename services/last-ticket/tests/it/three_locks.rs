@@ -221,7 +221,7 @@ async fn twenty_at_once(api: &ApiClient, service: Service, strategies: &[&str], 
 }
 
 for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn twenty_identical_requests_charge_once_only_with_a_protection(db: TestDb) {
         let shop = start_shop(db, LONG_TTL).await;

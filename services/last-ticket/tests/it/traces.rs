@@ -102,8 +102,8 @@ fn grant_paths(spans: &HashMap<String, Span>) -> Option<(String, BTreeSet<String
     (paths.len() == 3).then_some((trace_id, paths))
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_cluster() {
     let spans = Spans::default();
     let dir = tempfile::tempdir().unwrap();
@@ -142,8 +142,8 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     assert_eq!(Vec::from_iter(services), expected);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
     // Checkout and the front door each report the 503.
     for (sampler, expected_errors) in [("always_on", &["503", "503"][..]), ("always_off", &[])] {

@@ -11,8 +11,8 @@ use crate::support::{ApiClient, free_ports, program};
 
 const PUBLIC_URL: &str = "https://talk.example";
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn with_a_public_url_guests_can_vote_and_buy_but_not_use_presenter_routes() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -69,8 +69,8 @@ async fn with_a_public_url_guests_can_vote_and_buy_but_not_use_presenter_routes(
     send_retrying(api.request(Method::GET, "/v1/presenter").bearer_auth(token)).await.is(204);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn without_a_public_url_the_errors_advise_it() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();

@@ -37,8 +37,8 @@ fn the_race_needs_a_distributed_lock_or_a_version() {
     assert_verdicts(1, &wrong_fixes, &["optimistic"]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_lock_must_cover_the_read_and_the_write() {
     let wrong_fixes = [
         WrongFix { attempt: "reads_before_the_lock", reason: OVERSOLD, steps: 6 },
@@ -48,8 +48,8 @@ fn the_lock_must_cover_the_read_and_the_write() {
     assert_verdicts(2, &wrong_fixes, &["reads_again_under_the_lock"]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn no_check_by_the_paused_holder_helps() {
     let wrong_fixes = [
         WrongFix { attempt: "checks_the_lock plain", reason: OVERSOLD, steps: 9 },
@@ -58,8 +58,8 @@ fn no_check_by_the_paused_holder_helps() {
     assert_verdicts(3, &wrong_fixes, &["optimistic", "polls 1000"]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_token_on_the_write_does_not_stop_the_holder_who_writes_first() {
     let wrong_fixes = [
         WrongFix { attempt: "checks_the_lock fenced", reason: OVERSOLD, steps: 9 },
@@ -68,8 +68,8 @@ fn a_token_on_the_write_does_not_stop_the_holder_who_writes_first() {
     assert_verdicts(4, &wrong_fixes, &["fences_the_read"]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_double_click_needs_something_that_both_clicks_share() {
     let wrong_fixes = [
         WrongFix { attempt: "looks_twice", reason: CHARGED_TWICE, steps: 6 },
@@ -89,8 +89,8 @@ fn a_lost_reply_needs_retries_with_one_key_for_each_purchase() {
     assert_verdicts(6, &wrong_fixes, &["charges random 1000"]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_buyer_must_not_keep_one_lock_and_wait_for_the_other() {
     let wrong_fixes = [
         WrongFix { attempt: "ben_sleeps locks_as_given", reason: "a deadlock", steps: 4 },
@@ -104,14 +104,14 @@ fn a_buyer_must_not_keep_one_lock_and_wait_for_the_other() {
     assert_verdicts(7, &wrong_fixes, &[]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_buyer_may_poll_the_second_lock_if_it_releases_the_first() {
     assert_verdicts(7, &[], &["polls_the_second_lock released"]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_loop_that_ends_is_followed_to_its_end() {
     let wrong_fixes = [
         WrongFix { attempt: "reads 10", reason: OVERSOLD, steps: 22 },
@@ -120,8 +120,8 @@ fn a_loop_that_ends_is_followed_to_its_end() {
     assert_verdicts(1, &wrong_fixes, &[]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_program_must_serve_each_buyer_while_there_are_seats() {
     Folder::new().run("1 -- true").shows(NOT_SOLVED, "no ticket was sold");
     Folder::new().run("5 -- true").shows(NOT_SOLVED, "Ana was never charged");
@@ -134,15 +134,15 @@ fn a_program_must_serve_each_buyer_while_there_are_seats() {
     folder.run("1 -- python3 attempts.py only_ana").shows(NOT_SOLVED, "must also work for 2 seats");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_lock_must_be_released_on_every_path() {
     const KEPT_LOCK: &str = "Ana ended and still holds a lock";
     let wrong_fixes = [WrongFix { attempt: "keeps_the_lock_if sold-out", reason: KEPT_LOCK, steps: 3 }];
     assert_verdicts(1, &wrong_fixes, &[]);
     let wrong_fixes = [WrongFix { attempt: "keeps_the_lock_if_paid", reason: KEPT_LOCK, steps: 9 }];
     assert_verdicts(5, &wrong_fixes, &[]);
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         let wrong_fixes = [WrongFix {
             attempt: "keeps_the_lock_if refused",
             reason: "Ben ended and still holds a lock",
@@ -170,8 +170,8 @@ fn merged_orders_are_all_counted() {
     folder.sh("5", script).shows(SUCCESS, "Orders tried: 40.");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn random_names_look_the_same_in_each_run() {
     let Some(folder) = Folder::with_python() else { return };
     let judge = || folder.run("1 -- python3 attempts.py locked random sell");
@@ -182,15 +182,15 @@ fn random_names_look_the_same_in_each_run() {
     assert_eq!(first.stdout, second.stdout);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_key_from_the_clock_does_not_pass() {
     let Some(folder) = Folder::with_python() else { return };
     folder.run("5 -- python3 attempts.py charges clock 1").shows(NOT_SOLVED, CHARGED_TWICE);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_client_that_gives_up_on_a_held_call_gets_the_same_verdict() {
     let Some(folder) = Folder::with_curl() else { return };
     // `mkdir` succeeds only once, which singles out each buyer's second run. In that run, both processes run
@@ -205,8 +205,8 @@ fn a_client_that_gives_up_on_a_held_call_gets_the_same_verdict() {
     assert!(folder.path("gave-up").exists());
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_sleep_that_the_judge_cannot_wait_for_makes_the_verdict_unknown() {
     let Some(folder) = Folder::with_curl() else { return };
     let script = r#"

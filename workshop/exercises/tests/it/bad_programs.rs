@@ -32,8 +32,8 @@ fn a_flood_of_output_is_ended() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn endless_retries_are_ended() {
     let Some(folder) = Folder::with_python() else { return };
     folder

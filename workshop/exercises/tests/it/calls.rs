@@ -106,8 +106,8 @@ fn a_wrong_call_in_javascript_is_shown_with_its_line_and_an_example() {
     assert_reported(&folder.run("1 -- node año.mjs"), "año.mjs, line 2", case);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_wrong_call_in_rust_is_shown_with_its_line_and_an_example() {
     let folder = Folder::new();
     folder.run("init --language rust").shows(SUCCESS, "wrote shop.rs");

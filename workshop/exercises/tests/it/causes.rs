@@ -1,7 +1,7 @@
 //! The judge's message names a failure's cause, even if the learner's program is nondeterministic. An
 //! *attempt* is one of the programs in `tests/attempts.py`.
 
-use crate::support::{COULD_NOT_RUN, Folder, LANG_COUNT, NOT_SOLVED, Run, SUCCESS, for_each_in_parallel};
+use crate::support::{COULD_NOT_RUN, Folder, NOT_SOLVED, Run, SUCCESS, for_each_in_parallel, lang_count};
 
 /// Checks that the clock is named as the cause. The exit status varies with when the next second begins.
 #[track_caller]
@@ -12,12 +12,12 @@ fn assert_names_clock(run: &Run, word: &str) {
     assert!(!output.contains("loop"), "a retry loop must not be blamed: {run:?}");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn two_calls_at_once_are_named() {
     let Some(folder) = Folder::with_python() else { return };
     let causes = [("en", "made two calls at once"), ("es", "hizo dos llamadas a la vez")];
-    for (lang, cause) in causes.into_iter().take(LANG_COUNT) {
+    for (lang, cause) in causes.into_iter().take(lang_count()) {
         for attempt in ["reads_at_once same", "reads_at_once changing"] {
             let run = folder.run(&format!("7 --lang {lang} -- python3 attempts.py {attempt}"));
             run.shows(COULD_NOT_RUN, cause);
@@ -26,8 +26,8 @@ fn two_calls_at_once_are_named() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_key_that_changes_only_in_some_runs_is_named() {
     // `mkdir` succeeds only in a buyer's first two runs, which keep one key for all tries. Later runs change
     // the key with each try, as if the clock had ticked.
@@ -41,8 +41,8 @@ fn a_key_that_changes_only_in_some_runs_is_named() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_key_or_a_lock_from_the_clock_does_not_pass() {
     let Some(folder) = Folder::with_python() else { return };
     // Columns: the exercise with its flags, attempt, the expected word for "clock".
@@ -59,8 +59,8 @@ fn a_key_or_a_lock_from_the_clock_does_not_pass() {
     });
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_precise_timestamp_alone_is_not_a_unique_key() {
     let Some(folder) = Folder::with_python() else { return };
     // Columns: key template, expected exit status, expected text.
@@ -75,8 +75,8 @@ fn a_precise_timestamp_alone_is_not_a_unique_key() {
     });
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_key_from_the_clock_that_cannot_matter_passes() {
     let Some(folder) = Folder::with_python() else { return };
     folder
@@ -84,8 +84,8 @@ fn a_key_from_the_clock_that_cannot_matter_passes() {
         .shows(SUCCESS, "solved");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_token_from_the_clock_is_named() {
     let Some(folder) = Folder::with_python() else { return };
     folder
@@ -93,8 +93,8 @@ fn a_token_from_the_clock_is_named() {
         .shows(COULD_NOT_RUN, "A number changes from run to run");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_deadline_is_named_with_the_advice_to_count_attempts() {
     for (lang, cause, advice) in
         [("en", "deadline", "Count the attempts"), ("es", "plazo", "Cuenta los intentos")]
@@ -105,8 +105,8 @@ fn a_deadline_is_named_with_the_advice_to_count_attempts() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_failure_says_what_really_happened() {
     let Some(folder) = Folder::with_python() else { return };
     // Columns: exercise, attempt, expected text in English and in Spanish.
@@ -119,7 +119,7 @@ fn a_failure_says_what_really_happened() {
     ];
 
     for (exercise, attempt, english, spanish) in cases {
-        for (lang, text) in [("en", english), ("es", spanish)].into_iter().take(LANG_COUNT) {
+        for (lang, text) in [("en", english), ("es", spanish)].into_iter().take(lang_count()) {
             folder
                 .run(&format!("{exercise} --lang {lang} -- python3 attempts.py {attempt}"))
                 .shows(NOT_SOLVED, text);
@@ -127,8 +127,8 @@ fn a_failure_says_what_really_happened() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_line_ends_of_windows_are_named_where_they_break_a_script() {
     let Some(folder) = Folder::with_python() else { return };
     // Write the script from a shell. Otherwise another test's child could inherit the open file, and

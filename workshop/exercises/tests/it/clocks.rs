@@ -84,15 +84,15 @@ fn with_real_clock() -> Option<Folder> {
     Some(folder)
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_judge_controls_the_clock_of_python() {
     let Some(folder) = Folder::with_python_starters() else { return };
     folder.write("timed.py", include_str!("../mutants/timed.py"));
 
-    let kinds_max = if thorough::enabled!() { 5 } else { 3 };
+    let kinds_max = if testkit::is_thorough() { 5 } else { 3 };
     let mut cases = sample_cases(0, kinds_max);
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         cases.push(Case::new(5, "budgets", SUCCESS, "solved"));
 
         // The deadline is in a module that has imported the clock before `shop`.
@@ -107,8 +107,8 @@ fn the_judge_controls_the_clock_of_python() {
     assert_verdicts(&folder, "python3 timed.py", cases);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_judge_controls_the_clock_of_javascript() {
     let Some(folder) = Folder::with_node("en") else { return };
     folder.write("timed.mjs", include_str!("../mutants/timed.mjs"));
@@ -120,8 +120,8 @@ fn the_judge_controls_the_clock_of_javascript() {
     assert_verdicts(&folder, "node timed.mjs", cases);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_judge_controls_the_clock_of_rust() {
     let folder = Folder::new();
     folder.run("init --language rust").shows(SUCCESS, "wrote shop.rs");
@@ -137,8 +137,8 @@ fn the_judge_controls_the_clock_of_rust() {
     assert_verdicts(&folder, "target/debug/01-race", cases);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_key_from_the_real_clock_does_not_pass() {
     let Some(folder) = with_real_clock() else { return };
     // This period does not end during a test, so only the judge can change the key.
@@ -151,8 +151,8 @@ fn a_key_from_the_real_clock_does_not_pass() {
     assert_verdicts(&folder, "python3 timed.py", cases);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_loop_that_pauses_in_real_time_may_have_a_deadline_and_does_not_pass() {
     let Some(folder) = with_real_clock() else { return };
     let cases = vec![
@@ -162,8 +162,8 @@ fn a_loop_that_pauses_in_real_time_may_have_a_deadline_and_does_not_pass() {
     assert_verdicts(&folder, "python3 timed.py", cases);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_loop_that_outlasts_the_judge_in_real_time_makes_the_verdict_unknown() {
     let Some(folder) = with_real_clock() else { return };
     // The first 31 sleeps take no time, so the search finishes. Each later one takes a real second.

@@ -13,8 +13,8 @@ fn each_flag_has_help_and_a_variable() {
     testkit::check_flags(exercises::ExerciseArgs::command());
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn texts_and_starters_exist_in_both_languages() {
     // Columns: language, exercise 3's title, part of its last hint, a comment in shop.py, a word of the other
     // language.

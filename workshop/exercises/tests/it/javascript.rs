@@ -9,8 +9,8 @@ fn judge(folder: &Folder, arguments: &str, code: &str) -> Run {
     folder.run(&format!("{arguments} -- node mine.mjs"))
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_starters_run_beside_a_package_of_either_type() {
     let Some(folder) = Folder::with_node("es") else { return };
     for package in ["{}", r#"{"type": "commonjs"}"#, r#"{"type": "module"}"#] {
@@ -23,8 +23,8 @@ fn the_starters_run_beside_a_package_of_either_type() {
     assert!(!helper.contains(" the "), "{helper}");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_forgotten_await_is_named_with_its_line() {
     let Some(folder) = Folder::with_node("en") else { return };
     // Columns: the line that must be reported, the program from line 2 on.
@@ -53,8 +53,8 @@ fn a_forgotten_await_is_named_with_its_line() {
         .shows(COULD_NOT_RUN, "| mine.mjs:2: a esta llamada le falta \"await\"");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn an_exception_shows_the_line_of_the_learner() {
     let Some(folder) = Folder::with_node("en") else { return };
     // Columns: line 3 of the program, expected error.
@@ -91,8 +91,8 @@ fn the_calls_that_no_solution_uses_work_too() {
     judge(&folder, "1", code).shows(COULD_NOT_RUN, "| 1 null true false\n  | { seats: 1, version: 1 }");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_helper_loads_if_the_clock_is_read_only_as_in_node_18() {
     let Some(folder) = Folder::with_node("en") else { return };
     let freeze = "const now = { value: performance.now, writable: false };

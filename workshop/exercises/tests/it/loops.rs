@@ -6,12 +6,12 @@ use crate::support::{Folder, NOT_SOLVED, SUCCESS};
 const ALL_TRIED: &str = "solved: each order has the right outcome";
 const NOT_ALL_TRIED: &str = "but not all orders were tried";
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn buyers_who_retry_in_step_and_give_up_sell_nothing() {
     let Some(folder) = Folder::with_python() else { return };
     // `mutants.rs` covers three tries.
-    let try_counts: &[u32] = if thorough::enabled!() { &[2, 5] } else { &[2] };
+    let try_counts: &[u32] = if testkit::is_thorough() { &[2, 5] } else { &[2] };
     for tries in try_counts {
         folder
             .run(&format!("7 -- python3 attempts.py releases_and_retries {tries}"))
@@ -19,23 +19,23 @@ fn buyers_who_retry_in_step_and_give_up_sell_nothing() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn many_reads_under_the_lock_do_not_protect_a_later_write() {
     let Some(folder) = Folder::with_python() else { return };
     folder.run("2 -- python3 attempts.py reads_under_the_lock 3").shows(NOT_SOLVED, "2 tickets for 1 seat");
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         folder
             .run("2 --lang es -- python3 attempts.py reads_under_the_lock 10")
             .shows(NOT_SOLVED, "avanzan a la par");
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_loop_is_also_interrupted_where_the_copies_are_not_in_step() {
     let Some(folder) = Folder::with_python() else { return };
-    let try_counts: &[u32] = if thorough::enabled!() { &[6, 100] } else { &[6] };
+    let try_counts: &[u32] = if testkit::is_thorough() { &[6, 100] } else { &[6] };
     for tries in try_counts {
         folder
             .run(&format!("1 -- python3 attempts.py forgets_to_read_in_the_last_try {tries}"))
@@ -43,8 +43,8 @@ fn a_loop_is_also_interrupted_where_the_copies_are_not_in_step() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_verdict_says_whether_all_orders_of_a_loop_were_tried() {
     let Some(folder) = Folder::with_python() else { return };
     let judge =
@@ -60,8 +60,8 @@ fn the_verdict_says_whether_all_orders_of_a_loop_were_tried() {
     judge("es", 1000).shows(SUCCESS, "no se probaron todos los órdenes");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_right_program_whose_loop_has_too_many_orders_passes_and_is_told_so() {
     let Some(folder) = Folder::with_python() else { return };
     folder.run("5 -- python3 attempts.py takes_the_lock_often 8").shows(SUCCESS, NOT_ALL_TRIED);

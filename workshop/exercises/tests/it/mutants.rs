@@ -14,14 +14,16 @@ use crate::support::{
 
 const SEED: &str = "1";
 /// Cases per exercise and kind of verdict; see `generate.py`. `MUTANTS` overrides it, and 1000 tries all.
-const CASES_MAX: &str = if thorough::enabled!() { "5" } else { "1" };
+fn cases_max() -> &'static str {
+    if testkit::is_thorough() { "5" } else { "1" }
+}
 
 /// Generates variants (*mutants*) of an exercise's solution, and asserts that the judge and the model agree
 /// on each.
 fn assert_judge_agrees_with_model(exercise: usize) {
     let Some(folder) = Folder::with_python() else { return };
     let solution = folder.run(&format!("{exercise} --solution")).stdout;
-    let count = std::env::var("MUTANTS").unwrap_or(CASES_MAX.into());
+    let count = std::env::var("MUTANTS").unwrap_or(cases_max().into());
 
     let mut generate = python();
     generate.arg("-B").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mutants/generate.py"));
@@ -68,44 +70,44 @@ fn is_expected(kind: &str, run: &Run) -> bool {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn mutants_of_the_race() {
     assert_judge_agrees_with_model(1);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn mutants_of_the_early_release() {
     assert_judge_agrees_with_model(2);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn mutants_of_the_paused_holder() {
     assert_judge_agrees_with_model(3);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn mutants_of_the_holder_who_writes_first() {
     assert_judge_agrees_with_model(4);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn mutants_of_the_double_click() {
     assert_judge_agrees_with_model(5);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn mutants_of_the_lost_reply() {
     assert_judge_agrees_with_model(6);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn mutants_of_the_two_locks() {
     assert_judge_agrees_with_model(7);
 }

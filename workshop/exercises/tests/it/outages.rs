@@ -3,10 +3,10 @@
 
 use crate::support::{Folder, NOT_SOLVED, SUCCESS, for_each_in_parallel};
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_charge_without_a_reply_is_neither_paid_nor_failed() {
-    const CASES_MAX: usize = if thorough::enabled!() { usize::MAX } else { 3 };
+    let cases_max: usize = if testkit::is_thorough() { usize::MAX } else { 3 };
     let Some(folder) = Folder::with_python() else { return };
 
     // `charges_in_rounds` takes the kind of key, the tries per round, the number of rounds, and what the
@@ -23,7 +23,7 @@ fn a_charge_without_a_reply_is_neither_paid_nor_failed() {
         ("ignores_the_last_reply", NOT_SOLVED, "no payment is recorded"),
     ];
 
-    for_each_in_parallel(cases.into_iter().take(CASES_MAX), |(attempt, status, text)| {
+    for_each_in_parallel(cases.into_iter().take(cases_max), |(attempt, status, text)| {
         folder
             .run(&format!("6 -- python3 attempts.py {attempt}"))
             .shows(status, text)

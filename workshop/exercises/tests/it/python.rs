@@ -21,8 +21,8 @@ with used, used:
     pass
 ";
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_block_releases_its_locks_however_it_ends() {
     let Some(folder) = Folder::with_python_starters() else { return };
     folder.write("mine.py", WITH_BLOCKS_PROGRAM);

@@ -4,7 +4,7 @@
 use exercises::Lang;
 use exercises::plan::Part;
 
-use crate::support::{COULD_NOT_RUN, Folder, LANG_COUNT, NOT_SOLVED, Run, SUCCESS, for_each_in_parallel};
+use crate::support::{COULD_NOT_RUN, Folder, NOT_SOLVED, Run, SUCCESS, for_each_in_parallel, lang_count};
 
 const FILES: [&str; 7] = [
     "01-race",
@@ -22,13 +22,13 @@ fn exercises() -> impl Iterator<Item = (usize, &'static str, &'static str)> {
     (0..FILES.len()).map(move |index| (index + 1, FILES[index], failures[index]))
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn python_starters_fail_and_solutions_pass() {
     let Some(folder) = Folder::with_python_starters() else { return };
     let Some(fast_folder) = Folder::with_python() else { return };
     // Judging a solution starts Python hundreds of times, so only a thorough run uses the real `shop.py`.
-    let solution_folder = if thorough::enabled!() { &folder } else { &fast_folder };
+    let solution_folder = if testkit::is_thorough() { &folder } else { &fast_folder };
     for_each_in_parallel(exercises(), |(number, file, failure)| {
         folder.run(&format!("{number} -- python3 {file}.py")).shows(NOT_SOLVED, failure);
 
@@ -58,12 +58,12 @@ fn each_call_of_the_python_helper_works() {
         .shows(COULD_NOT_RUN, "| False True True True False True");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn javascript_starters_fail_and_solutions_pass_and_lead_back_into_the_plan() {
-    const EXERCISES: usize = if thorough::enabled!() { FILES.len() } else { 1 };
+    let exercise_count: usize = if testkit::is_thorough() { FILES.len() } else { 1 };
     let Some(folder) = Folder::with_node("en") else { return };
-    for_each_in_parallel(exercises().take(EXERCISES), |(number, file, failure)| {
+    for_each_in_parallel(exercises().take(exercise_count), |(number, file, failure)| {
         folder.run(&format!("{number} -- node {file}.mjs")).shows(NOT_SOLVED, failure);
 
         let solution = folder.run(&format!("{number} --solution")).stdout;
@@ -80,8 +80,8 @@ pub(crate) fn cargo_env(folder: &Folder) -> Vec<(&'static str, std::ffi::OsStrin
     variables
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
     let folder = Folder::new();
     folder.run("init --language rust").shows(SUCCESS, "cargo run -q --bin 01-race");
@@ -119,8 +119,8 @@ fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
     });
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn an_older_rust_file_that_replaces_the_program_is_compiled() {
     let folder = Folder::new();
     folder.run("init --language rust").shows(SUCCESS, "wrote shop.rs");
@@ -138,15 +138,15 @@ fn an_older_rust_file_that_replaces_the_program_is_compiled() {
         .shows(COULD_NOT_RUN, "status 7");
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_example_with_curl_passes_also_if_a_proxy_is_set() {
     let Some(folder) = Folder::with_curl() else { return };
     // This proxy never responds.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let proxy = format!("http://{}", listener.local_addr().unwrap());
 
-    for (lang, solved) in [("en", "solved"), ("es", "resuelto")].into_iter().take(LANG_COUNT) {
+    for (lang, solved) in [("en", "solved"), ("es", "resuelto")].into_iter().take(lang_count()) {
         let page = folder.run(&format!("calls --lang {lang}")).stdout;
         let (_, after_fence) = page.split_once("```sh").unwrap();
         let (script, _) = after_fence.split_once("```").unwrap();

@@ -17,7 +17,9 @@ pub(crate) const COULD_NOT_RUN: i32 = 3;
 pub(crate) const UNKNOWN: i32 = 4;
 
 /// How many of the two message languages a slow test covers.
-pub(crate) const LANG_COUNT: usize = if thorough::enabled!() { 2 } else { 1 };
+pub(crate) fn lang_count() -> usize {
+    if testkit::is_thorough() { 2 } else { 1 }
+}
 
 /// A learner's working directory, which is deleted on drop.
 pub(crate) struct Folder(TempDir);

@@ -20,8 +20,8 @@ fn assert_verdicts(cases: &[Case]) {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_lost_update_shows_with_more_seats() {
     let lost_update = "the stock ends at 1, and should be 0. The program must also work for 2 seats";
     assert_verdicts(&[
@@ -36,8 +36,8 @@ fn a_lost_update_shows_with_more_seats() {
     ]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_program_must_not_rely_on_the_initial_token_or_version() {
     assert_verdicts(&[
         Case {
@@ -55,8 +55,8 @@ fn a_program_must_not_rely_on_the_initial_token_or_version() {
     ]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn each_purchase_needs_its_own_key() {
     let never_charged =
         "Ana (purchase 2) was never charged. The program must also work for two purchases of one buyer";
@@ -73,8 +73,8 @@ fn each_purchase_needs_its_own_key() {
     ]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn each_event_has_its_own_stock() {
     assert_verdicts(&[
         Case {
@@ -93,8 +93,8 @@ fn each_event_has_its_own_stock() {
     ]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn carts_that_share_one_event_must_share_a_lock() {
     let cause = "Both want rock, but their locks have different names";
     assert_verdicts(&[Case {
@@ -103,7 +103,7 @@ fn carts_that_share_one_event_must_share_a_lock() {
         status: NOT_SOLVED,
         text: cause,
     }]);
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         assert_verdicts(&[
             Case { exercise: 7, attempt: "locks_the_cart first", status: NOT_SOLVED, text: cause },
             Case { exercise: 7, attempt: "locks_the_cart last", status: NOT_SOLVED, text: cause },
@@ -117,8 +117,8 @@ fn carts_that_share_one_event_must_share_a_lock() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_buyer_who_takes_both_locks_together_passes_with_each_pair_of_stocks() {
     let Some(folder) = Folder::with_python() else { return };
     let output = folder
@@ -131,8 +131,8 @@ fn a_buyer_who_takes_both_locks_together_passes_with_each_pair_of_stocks() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn one_buyer_may_give_up_in_a_conflict_but_not_both() {
     assert_verdicts(&[
         Case { exercise: 7, attempt: "gives_up 1", status: NOT_SOLVED, text: "no ticket was sold" },
@@ -146,8 +146,8 @@ fn one_buyer_may_give_up_in_a_conflict_but_not_both() {
     ]);
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn the_verdict_says_what_was_tried_and_mentions_repeated_calls_only_if_there_are_any() {
     let Some(folder) = Folder::with_python() else { return };
     // Columns: language, the expected list of worlds, the word that mentions repeated calls.

@@ -31,8 +31,8 @@ const WITHOUT_VERSION: &str =
 
 /// CI's safety stage runs this without `THOROUGH`. Each scenario then tries only one pair of techniques,
 /// chosen in rotation.
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_invariants_hold_when_any_two_recipes_run_concurrently() {
     // A scenario mostly waits for PostgreSQL, so several run at once, each in its own database.
     const SCENARIOS_AT_ONCE: usize = 4;
@@ -46,7 +46,7 @@ async fn the_invariants_hold_when_any_two_recipes_run_concurrently() {
         tables::create_tables(&mut harness, &recipes).await;
         let pairs = scenario.technique_pairs();
         let sample = index % pairs.len();
-        let selected_pairs = if thorough::enabled!() { &pairs[..] } else { &pairs[sample..=sample] };
+        let selected_pairs = if testkit::is_thorough() { &pairs[..] } else { &pairs[sample..=sample] };
 
         let mut run_count = 0;
         for &techniques in selected_pairs {
@@ -59,8 +59,8 @@ async fn the_invariants_hold_when_any_two_recipes_run_concurrently() {
     futures::stream::iter(SCENARIOS.iter().enumerate()).for_each_concurrent(SCENARIOS_AT_ONCE, &verify).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_job_recovers_from_a_crash_at_any_step() {
     let Some(db) = testkit::postgres().await else { return };
     let mut harness = Harness::new(&db).await;
@@ -72,8 +72,8 @@ async fn the_job_recovers_from_a_crash_at_any_step() {
 
 /// Mutation test: each row removes one safeguard from a SQL block, and names the scenario that must fail and
 /// an expected error substring.
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_shop_fails_without_any_one_of_its_rules() {
     use Technique::*;
     let Some(db) = testkit::postgres().await else { return };
@@ -157,13 +157,13 @@ async fn each_purchase_ends_with_tickets_or_no_net_charge_or_a_manual_review() {
 
     // Random sequences of events.
     let mut statuses = BTreeSet::new();
-    let seed_count = if thorough::enabled!() { 200 } else { 4 };
+    let seed_count = if testkit::is_thorough() { 200 } else { 4 };
     for seed in 0..seed_count {
         let events = money::generate(seed);
         let result = money::verify(&mut harness, &recipes, AfterError::ChangesNothing, &events).await;
         statuses.extend(result.unwrap_or_else(|error| panic!("seed {seed}: {error}, after {events:#?}")));
     }
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         let all = "cancelled cancelled* closed declined manual_refund* new paid refunded refused reserved \
             reserved*";
         assert_eq!(Vec::from_iter(statuses).join(" "), all, "the sequences must reach each status");
@@ -279,8 +279,8 @@ async fn the_race_of_the_readme_oversells_and_the_short_answer_does_not() {
 /// Tries every combination of these clauses. A write is correct if it targets its row and detects a stale
 /// read. Against a writer that does not increment the version, only a relative update with a stock condition
 /// is correct.
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn generated_writes_get_the_right_verdict() {
     let Some(db) = testkit::postgres().await else { return };
     let mut harness = Harness::new(&db).await;

@@ -147,8 +147,8 @@ fn first_row(reports: &[ExperimentReport]) -> Row {
     Summary::of(reports).groups.remove(0).rows.remove(0)
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_screen() {
     let names = testkit::parse_flags::<CompareArgs>(["compare"]).experiments;
     let mut zeros = 0;

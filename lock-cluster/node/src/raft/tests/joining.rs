@@ -10,7 +10,9 @@ use super::{HeldFlushes, cluster_id, identity, listen, start_member, two_members
 use crate::Batching;
 
 /// Longer than an election.
-const OBSERVE_FOR: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
+fn observe_for() -> Duration {
+    Duration::from_millis(if testkit::is_thorough() { 3_000 } else { 1_500 })
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_joins_the_cluster_of_its_first_leader_and_refuses_a_leader_without_a_cluster() {
@@ -25,7 +27,7 @@ async fn a_member_joins_the_cluster_of_its_first_leader_and_refuses_a_leader_wit
 
     // The first member's identity names no cluster, so the second rejects its vote requests.
     first.found(cluster_id(), &Default::default()).await.unwrap();
-    let commit = found_within(OBSERVE_FOR, async || {
+    let commit = found_within(observe_for(), async || {
         first_service.propose(Batching::AtOnce, Command::Expire).await.ok()
     });
     assert!(commit.await.is_none(), "member 2 has voted for a member without a cluster id");

@@ -11,8 +11,8 @@ use crate::cluster::{EXPIRY_TIMEOUT, WAIT};
 const TTL: Duration = Duration::from_secs(3);
 
 /// `cancelled.rs` tests the same with in-process nodes.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_client_that_dies_between_commit_and_answer_leaves_nothing_after_its_ttl() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;

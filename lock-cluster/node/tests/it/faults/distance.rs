@@ -58,21 +58,21 @@ async fn assert_grants_and_fails_over(cluster: Cluster, round_trip_ms: u32) {
     grant_before.release().await.expect("the lock has survived the election");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_300_ms_apart_grant_locks_and_replace_their_leader() {
     assert_grants_and_fails_over(Cluster::start().await, 300).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn raising_max_round_trip_makes_a_slower_network_work() {
     let environment = |_| vec![("LOCK_NODE_MAX_ROUND_TRIP".to_owned(), "1100ms".to_owned())];
     assert_grants_and_fails_over(Cluster::start_with(environment).await, 1_100).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cluster_that_is_too_slow_for_the_ttl_is_named_as_the_cause() {
     let cluster = Cluster::start().await;
     for at in 0..3 {
@@ -97,8 +97,8 @@ async fn a_cluster_that_is_too_slow_for_the_ttl_is_named_as_the_cause() {
     drop(connect(TTL).await.unwrap().acquire(&gate, WAIT_MAX).await.unwrap());
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;

@@ -23,8 +23,8 @@ const DEAD_SESSION_ELECTION: u32 = ELECTIONS / 4;
 const LIVE_SESSIONS: usize = 10;
 
 /// The simulation has a test of the same name, which also checks exactly when the dead session ends.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
     let cluster = Cluster::start().await;
     let mut live_holders: Vec<(LockClient, Grant)> = Vec::new();

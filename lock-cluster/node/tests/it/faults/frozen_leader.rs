@@ -25,8 +25,8 @@ const PENDING_READS: usize = 8;
 const LATER_READS: usize = 40;
 
 /// `cluster_tests::network` tests the reads of a replaced leader without the long wait.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_holder() {
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
@@ -90,8 +90,8 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
 /// A new leader keeps a waiter's queue position for five seconds. The next keep-alive and the ten-second
 /// connection timeout both come too late for that, so the client must look for a new leader as soon as the
 /// old one stops responding.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one_before_its_keep_alive_is_due() {
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];

@@ -111,10 +111,12 @@ async fn assert_bounded_growth(
     }
 }
 
-#[cfg_attr(target_os = "linux", thorough::only)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+#[ignore = "slow"]
 async fn a_frozen_follower_does_not_use_the_memory_of_others_and_catches_up() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let (cluster, client) = start_warmed_up().await;
     let leader = cluster.leader().await;
     let frozen = (leader + 1) % 3;
@@ -172,10 +174,12 @@ async fn send_without_reading(url: String) -> u64 {
     sent_bytes
 }
 
-#[cfg_attr(target_os = "linux", thorough::only)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+#[ignore = "slow"]
 async fn a_client_that_reads_no_answers_does_not_use_the_memory_of_a_node() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let (cluster, client) = start_warmed_up().await;
     let leader = cluster.leader().await;
     let stalled_client = tokio::spawn(send_without_reading(cluster.url(leader)));

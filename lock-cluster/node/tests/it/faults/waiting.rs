@@ -41,8 +41,8 @@ async fn a_waiter_whose_session_expires_is_answered_and_never_gets_the_lock() {
 }
 
 /// If the sessions expired one after the other, the live waiter would wait for minutes.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn forty_nine_dead_waiters_delay_the_live_one_no_longer_than_one() {
     const DEAD_WAITERS: usize = 49;
     let cluster = Cluster::start().await;

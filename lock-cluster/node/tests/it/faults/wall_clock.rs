@@ -20,8 +20,8 @@ const LIVE_TTL: Duration = Duration::from_secs(30);
 const HOUR_S: i64 = 3_600;
 
 /// The simulation's `no_wall_clock_is_read` checks the same in the source code.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_one() {
     let dir = tempfile::tempdir().unwrap();
     let clocks: Option<Vec<_>> = (0..3).map(|at| WallClock::new(&dir.path().join(format!("{at}")))).collect();

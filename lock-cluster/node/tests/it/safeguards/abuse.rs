@@ -20,7 +20,10 @@ use crate::cluster::BEFORE_EXPIRY;
 /// The size of the first Noise handshake message.
 const HANDSHAKE_BYTES: usize = 48;
 /// More connections than a port keeps open.
-const FLOOD_SIZE: usize = if thorough::enabled!() { 10_000 } else { 1_000 };
+fn flood_size() -> usize {
+    if testkit::is_thorough() { 10_000 } else { 1_000 }
+}
+
 /// An open-file limit low enough to exhaust the connection slots. A port gets a quarter of it.
 const LOW_FILE_LIMIT: u64 = 1_024;
 /// How many connections the client port keeps open under that limit.
@@ -60,14 +63,14 @@ struct Flood {
     _guard: MutexGuard<'static, ()>,
 }
 
-/// Opens [`FLOOD_SIZE`] connections, or fewer if they would take over three quarters of the files that this
+/// Opens [`flood_size`] connections, or fewer if they would take over three quarters of the files that this
 /// process may open.
 async fn flood(addr: &str) -> Flood {
     static FLOOD_LOCK: Mutex<()> = Mutex::const_new(());
     let guard = FLOOD_LOCK.lock().await;
     service_kit::limits::raise_nofile();
     // `connections_max` is a quarter of the open-file limit.
-    let count = FLOOD_SIZE.min(3 * service_kit::limits::connections_max());
+    let count = flood_size().min(3 * service_kit::limits::connections_max());
 
     let mut connections = Vec::new();
     for _ in 0..count {
@@ -107,10 +110,12 @@ async fn strangers_are_disconnected_from_the_peer_port() {
     fleet.assert_grants().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+#[ignore = "slow"]
 async fn a_connection_flood_on_the_peer_port_keeps_no_member_out() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     let leader = fleet.leader().await;
@@ -137,10 +142,12 @@ async fn a_connection_flood_on_the_peer_port_keeps_no_member_out() {
     drop(flood);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+#[ignore = "slow"]
 async fn idle_connections_are_evicted_for_new_requests() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let mut fleet = Fleet::new();
     fleet.open_files_max = Some(LOW_FILE_LIMIT);
     fleet.start_all().await;
@@ -210,8 +217,8 @@ async fn trickle(addr: String, prefix: String, byte: &'static [u8]) {
 }
 
 /// Slow, because it waits for the ten-second body timeout.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn requests_that_arrive_too_slowly_are_closed() {
     let mut fleet = Fleet::new();
     fleet.open_files_max = Some(LOW_FILE_LIMIT);

@@ -69,13 +69,13 @@ async fn acquire_until_nodes_stop(
 }
 
 impl Fleet {
-    /// Starts a node whose files cannot grow beyond `BLOCKS` blocks of 512 bytes. Further writes fail, as on
+    /// Starts a node whose files cannot grow beyond `blocks` blocks of 512 bytes. Further writes fail, as on
     /// a full disk.
     fn start_with_file_size_limit(&mut self, at: usize) {
-        const BLOCKS: u32 = if thorough::enabled!() { 128 } else { 48 };
+        let blocks: u32 = if testkit::is_thorough() { 128 } else { 48 };
         let mut shell = testkit::command("sh");
         // Ignore SIGXFSZ, so that a write beyond the limit fails instead of killing the node.
-        shell.args(["-c", &format!("trap '' XFSZ; ulimit -f {BLOCKS}; exec \"$0\" \"$@\"")]);
+        shell.args(["-c", &format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$0\" \"$@\"")]);
         self.wrap_command(at, &mut shell);
         shell.env("RUST_LOG", "warn");
         self.spawn(at, shell);
@@ -159,7 +159,7 @@ async fn assert_grants_survived(sessions: &[Session], acknowledged: &Acknowledge
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_grants_survive_repeated_kill_9_of_all_nodes() {
-    const ROUNDS: u64 = if thorough::enabled!() { 5 } else { 2 };
+    let rounds: u64 = if testkit::is_thorough() { 5 } else { 2 };
     let seed = rand::random::<u64>();
     println!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);
@@ -169,7 +169,7 @@ async fn acknowledged_grants_survive_repeated_kill_9_of_all_nodes() {
     let sessions = open_sessions(&api, 8).await;
 
     let mut acknowledged = Acknowledged::new();
-    for round in 0..ROUNDS {
+    for round in 0..rounds {
         let grant_count = Arc::new(AtomicUsize::new(0));
         let mut workers = Vec::new();
         for (session_index, session) in sessions.iter().cloned().enumerate() {
@@ -199,8 +199,8 @@ async fn acknowledged_grants_survive_repeated_kill_9_of_all_nodes() {
     assert_grants_survived(&sessions, &acknowledged).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_node_that_cannot_grow_its_log_stops_with_the_reason_and_loses_nothing() {
     let mut fleet = Fleet::with_size(1);
     fleet.start_with_file_size_limit(0);
@@ -228,8 +228,8 @@ async fn a_node_that_cannot_grow_its_log_stops_with_the_reason_and_loses_nothing
 
 /// Uses a file system that is really full. A file size limit gives a different error, and only at the end of
 /// a file.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_room() {
     let mut fleet = Fleet::with_size(1);
     std::fs::create_dir_all(fleet.data_dir(0)).expect("the mount point is created");
@@ -255,8 +255,8 @@ async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_ro
     fleet.kill(0).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_cluster_goes_on_when_the_disk_of_one_member_is_full() {
     let mut fleet = Fleet::new();
     for at in 0..2 {

@@ -149,8 +149,8 @@ async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
     fleet.grant_and_replicate_to(restored).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn an_operator_can_force_an_older_copy_to_start() {
     let (mut fleet, restored) = repeat_until("the leader stays the same", async || {
         let mut fleet = Fleet::new();

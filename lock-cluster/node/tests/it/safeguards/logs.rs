@@ -4,8 +4,8 @@ use super::*;
 
 const NO_QUORUM: &str = "cannot reach a quorum";
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_member_that_waited_for_the_bootstrap_does_not_report_a_lost_quorum() {
     let mut fleet = Fleet::new();
     fleet.start(0, &[]);
@@ -21,8 +21,8 @@ async fn a_member_that_waited_for_the_bootstrap_does_not_report_a_lost_quorum() 
     assert!(!fleet.log(0).contains("leads-alone"), "{}", fleet.log(0));
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_member_with_a_removed_id_and_a_wrong_port_is_logged() {
     let mut fleet = Fleet::new();
     fleet.set_env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
@@ -44,8 +44,8 @@ async fn a_new_member_with_a_removed_id_and_a_wrong_port_is_logged() {
     fleet.until_logged(&[0], &format!(r#""peer.addr":"{wrong_addr}"#)).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_leader_without_a_quorum_is_not_back() {
     let mut fleet = Fleet::with_size(4);
     fleet.start_all().await;

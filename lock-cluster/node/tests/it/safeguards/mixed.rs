@@ -13,8 +13,8 @@ const FOREIGN_ID: u64 = 2;
 
 /// Slow, because the leader waits 15 seconds for the foreign member. `raft::transport::handshake` tests the
 /// rejection itself.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_member_of_another_cluster_is_rejected_and_both_sides_log_why() {
     let mut ours = Fleet::with_size(1);
     let mut theirs = Fleet::with_size(1);

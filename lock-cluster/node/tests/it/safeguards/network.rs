@@ -69,8 +69,8 @@ async fn a_leader_whose_entries_are_lost_says_why_is_not_ready_and_recovers() {
     fleet.assert_grants().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_follower_catches_up_although_one_request_outlasts_the_stall_deadline() {
     let (mut fleet, links) = Fleet::behind_proxies().await;
     let follower = (fleet.leader().await + 1) % 3;

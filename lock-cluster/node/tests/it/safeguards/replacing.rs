@@ -24,8 +24,8 @@ pub(super) async fn add_voter(fleet: &Fleet, admin: &ClusterClient, at: usize) {
     fleet.until_ready(at).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn both_advised_ways_to_replace_the_founder_keep_one_cluster() {
     let mut fleet = Fleet::new();
     fleet.set_env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);

@@ -141,8 +141,8 @@ async fn clusters_of_one_grant_nothing_while_a_listed_peer_belongs_to_another_cl
 }
 
 /// Slow, because the member waits for its connect deadline.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_listed_peer_that_never_responds_does_not_suspend_a_cluster_of_one() {
     let mut fleet = Fleet::with_size(2);
     bootstrap_alone(&mut fleet, 0).await;

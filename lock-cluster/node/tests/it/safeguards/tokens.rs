@@ -9,8 +9,10 @@ use crate::api::Api;
 use crate::cluster::WAIT;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_shown() {
+    if cfg!(not(target_os = "linux")) {
+        return testkit::skip_on_this_system("/proc");
+    }
     let mut fleet = Fleet::with_size(1);
     fleet.set_env("LOCK_NODE_CLIENT_TOKEN", CLIENT_TOKEN);
     fleet.set_env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);

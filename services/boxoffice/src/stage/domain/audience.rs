@@ -28,7 +28,7 @@ pub(crate) struct Audience {
     /// When each phone was last seen.
     phones: Ballots<Instant>,
     current: Option<CurrentPoll>,
-    /// Newest first. They outlast their polls, because a phone with a locked screen asks for its result later.
+    /// Newest first. They outlast their polls, because a phone with a locked screen asks later.
     results: VecDeque<PollResult>,
 }
 

@@ -13,7 +13,10 @@ use tokio::sync::Notify;
 use crate::support::client::{assert_audit_passes, send_retrying};
 use crate::support::{AllInOne, ApiClient};
 
-const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };
+fn audits() -> usize {
+    if testkit::is_thorough() { 200 } else { 30 }
+}
+
 /// An audit reads all of its event's purchases, but only in-flight ones matter here. Switching events
 /// regularly keeps the audits fast.
 const AUDITS_PER_EVENT: usize = 10;
@@ -21,7 +24,7 @@ const AUDITS_PER_EVENT: usize = 10;
 const CAPACITY: u32 = 10_000;
 
 testkit::for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_correct_shop_never_fails_the_audit_during_a_sale(db: TestDb) {
         let shop = AllInOne::in_database(db).await;
         let api = &shop.api;
@@ -30,7 +33,7 @@ testkit::for_each_engine! {
             api,
             event: RefCell::new(gala.clone()),
             audit_started: Notify::new(),
-            audits_left: Cell::new(AUDITS),
+            audits_left: Cell::new(audits()),
             has_kept: Cell::new(false),
             has_cancelled: Cell::new(false),
         };
@@ -106,8 +109,8 @@ impl Sale<'_> {
             let audit = self.api.get(&path).await.is(200).body;
             assert!(audit["verdict"] == "pass" || audit["verdict"] == "unknown", "{audit:#}");
 
-            let audits_done = AUDITS - self.audits_left.get();
-            if (1..AUDITS).contains(&audits_done) && audits_done.is_multiple_of(AUDITS_PER_EVENT) {
+            let audits_done = audits() - self.audits_left.get();
+            if (1..audits()).contains(&audits_done) && audits_done.is_multiple_of(AUDITS_PER_EVENT) {
                 let next_event = self.api.event(&format!("gala-{audits_done}"), CAPACITY).await;
                 self.event.replace(next_event);
             }

@@ -35,7 +35,7 @@ use self::shop::{QuietShop, Scope, short_id};
 const QUICK_POSTGRES_EDITS: usize = 15;
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn each_edit_of_a_database_fails_the_audit_or_is_harmless(db: TestDb) {
         let shop = QuietShop::after_sale(&db).await;
@@ -55,14 +55,14 @@ testkit::for_each_engine! {
         let used: BTreeSet<_> = passed.iter().filter_map(|name| find_rule(name)).collect();
         // Only the thorough run tries every edit, so only it can tell that a rule is unused.
         let unused: Vec<_> =
-            harmless.iter().filter(|rule| thorough::enabled!() && !used.contains(rule)).collect();
+            harmless.iter().filter(|rule| testkit::is_thorough() && !used.contains(rule)).collect();
         assert!(
             missed.is_empty() && unclear.is_empty() && unused.is_empty(),
             "the audit has missed: {missed:#?}\n\
              it does not name the purchase: {unclear:#?}\n\
              not needed as harmless: {unused:#?}"
         );
-        let threshold = if thorough::enabled!() { 1000 } else { 10 };
+        let threshold = if testkit::is_thorough() { 1000 } else { 10 };
         assert!(found > threshold, "only {found} edits were found");
         shop.stop().await;
     }
@@ -148,7 +148,7 @@ testkit::for_each_engine! {
 /// Selects the edits to try: all in the thorough test run. The quick run omits harmless ones, and tries one
 /// per name on SQLite but only a few on PostgreSQL, because the audit's rules do not depend on the engine.
 fn select_edits(edits: Vec<Edit>, harmless: &[String], db: &TestDb) -> Vec<Edit> {
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         return edits;
     }
 

@@ -30,7 +30,7 @@ const PAYMENT: Deletion = (
 const ENTRIES: Deletion = ("gateway", "delete from entry where reference = ID");
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn each_edit_of_several_tables_fails_the_audit(db: TestDb) {
         let mut shop = QuietShop::after_sale(&db).await;
@@ -81,7 +81,7 @@ async fn generated_edits_are_found(shop: &QuietShop<'_>) {
         }
     }
 
-    let edits = testkit::sample(edits, if thorough::enabled!() { usize::MAX } else { 12 });
+    let edits = testkit::sample(edits, if testkit::is_thorough() { usize::MAX } else { 12 });
     let outcome = try_all(shop, &mut databases, &edits, |_| false).await;
     println!("{} edits of several tables fail", outcome.found);
     assert_eq!(outcome.found, edits.len(), "missed: {:#?}\n{:#?}", outcome.passed, outcome.unclear);
@@ -147,7 +147,7 @@ async fn findings_say_what_is_wrong(shop: &QuietShop<'_>) {
 async fn older_databases_are_found(shop: &QuietShop<'_>, backup: &mut Databases, buyer: &str) {
     let mut current = shop.databases().await;
     let choices = subsets(&SERVICES).into_iter().filter(|services| services.len() < SERVICES.len());
-    for services in testkit::sample(choices, if thorough::enabled!() { usize::MAX } else { 2 }) {
+    for services in testkit::sample(choices, if testkit::is_thorough() { usize::MAX } else { 2 }) {
         println!("restored: {services:?}");
         restore(backup, &services).await;
         assert_fails(shop, Scope::Shop, short_id(&shop.purchases[buyer])).await;

@@ -21,7 +21,7 @@ const HIDING_EDITS: [(&str, &str); 6] = [
 ];
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn a_damaged_record_hides_no_charge(db: TestDb) {
         let shop = QuietShop::after_sale(&db).await;
@@ -42,7 +42,7 @@ testkit::for_each_engine! {
         let checkout = databases.get_mut("checkout").unwrap();
         let mut edits = edits::all("checkout", &checkout.tables);
         edits.retain(|edit| edit.name != "purchase deleted");
-        for edit in testkit::sample(edits, if thorough::enabled!() { usize::MAX } else { 10 }) {
+        for edit in testkit::sample(edits, if testkit::is_thorough() { usize::MAX } else { 10 }) {
             if !checkout.edit(&edit.statements[0].1).await {
                 continue;
             }

@@ -20,9 +20,14 @@ use crate::support::client::{ApiClient, Reply, send};
 /// An amount below [`PRICE`], in cents.
 const PARTIAL_REFUND: i64 = 500;
 /// How many of the faults are tried.
-const FAULTS_MAX: usize = if thorough::enabled!() { usize::MAX } else { 15 };
+fn faults_max() -> usize {
+    if testkit::is_thorough() { usize::MAX } else { 15 }
+}
+
 /// The number of shops that run concurrently. Most cases spend their time waiting for a lease to expire.
-const SHOPS: usize = if thorough::enabled!() { 10 } else { 5 };
+fn shops() -> usize {
+    if testkit::is_thorough() { 10 } else { 5 }
+}
 
 #[derive(Debug, Clone, Copy)]
 enum Scenario {
@@ -41,14 +46,14 @@ struct Case {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn responses_are_accurate_whichever_write_or_call_fails_on_sqlite() {
-    fail_each_in_turn((0..SHOPS).map(|_| testkit::sqlite()).collect(), |_| true).await;
+    fail_each_in_turn((0..shops()).map(|_| testkit::sqlite()).collect(), |_| true).await;
 }
 
 /// Fails only writes, because calls do not depend on the engine. The other scenarios add no new writes.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "slow"]
 async fn responses_are_accurate_whichever_write_fails_on_postgres() {
-    let dbs: Option<Vec<_>> = join_all((0..SHOPS).map(|_| testkit::postgres())).await.into_iter().collect();
+    let dbs: Option<Vec<_>> = join_all((0..shops()).map(|_| testkit::postgres())).await.into_iter().collect();
     let Some(dbs) = dbs else { return };
     let is_selected = |case: &Case| {
         let is_selected_scenario = matches!(
@@ -83,7 +88,7 @@ async fn fail_each_in_turn(dbs: Vec<TestDb>, is_selected: fn(&Case) -> bool) {
     }
 
     // Fail them one at a time.
-    let cases = testkit::sample(cases.into_iter().filter(is_selected), FAULTS_MAX);
+    let cases = testkit::sample(cases.into_iter().filter(is_selected), faults_max());
     let count = cases.len();
     let results = run_cases(&harnesses, "case", cases).await;
 
@@ -100,7 +105,7 @@ async fn fail_each_in_turn(dbs: Vec<TestDb>, is_selected: fn(&Case) -> bool) {
     ];
     let is_complete = required_sites.iter().all(|site| sites.contains(site));
     assert!(!sites.is_empty(), "{sites:#?}");
-    assert!(is_complete || !thorough::enabled!(), "{sites:#?}");
+    assert!(is_complete || !testkit::is_thorough(), "{sites:#?}");
     join_all(harnesses.into_iter().map(Harness::stop)).await;
 }
 

@@ -53,7 +53,7 @@ impl Fault {
 }
 
 testkit::for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_purchase_ends_after_a_lost_reply_an_error_or_a_cancel_at_each_point(db: TestDb) {
         let _permit = CPU_PERMITS.acquire().await.unwrap();
         let deployment = Deployment::start_with(Topology::Balanced, Some(db), SHORT_TIMEOUTS).await;
@@ -61,7 +61,7 @@ testkit::for_each_engine! {
         let points = fault_points(api).await;
         let faults = [Fault::Nothing, Fault::LostReply, Fault::Error, Fault::Cancel];
         let cases = points.iter().flat_map(|point| faults.map(|fault| (point, fault)));
-        let cases = testkit::sample(cases, if thorough::enabled!() { usize::MAX } else { 12 });
+        let cases = testkit::sample(cases, if testkit::is_thorough() { usize::MAX } else { 12 });
 
         // Run a point's faults sequentially, so that its counter shows whether each one fired.
         let test_point = async |point: &String| {
@@ -72,13 +72,13 @@ testkit::for_each_engine! {
         join_all(points.iter().map(test_point)).await;
     }
 
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
         let _permit = CPU_PERMITS.acquire().await.unwrap();
         let mut deployment = Deployment::start_with(Topology::Balanced, Some(db), SHORT_TIMEOUTS).await;
         let points = fault_points(&deployment.api).await;
 
-        for point in testkit::sample(points, if thorough::enabled!() { usize::MAX } else { 2 }) {
+        for point in testkit::sample(points, if testkit::is_thorough() { usize::MAX } else { 2 }) {
             all_cards_end_after_a_kill(&mut deployment, &point).await;
         }
     }
@@ -108,7 +108,7 @@ async fn buy_until_fault_fires(api: &ApiClient, point: &str, fault: Fault) {
     let mut round = 0;
     eventually(2 * DEADLINE, &format!("a purchase to reach {point}"), async || {
         round += 1;
-        for card in cards().filter(|&card| thorough::enabled!() || card == "card_ok") {
+        for card in cards().filter(|&card| testkit::is_thorough() || card == "card_ok") {
             buy_with_fault(api, point, card, fault, round).await;
         }
         (api.fired(point).await > fired_before).then_some(())

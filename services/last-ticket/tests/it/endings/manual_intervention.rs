@@ -85,8 +85,8 @@ async fn a_cancellation_that_billing_rejects_needs_an_operator_and_finishes_afte
     assert_eq!(finished.get("detail"), None);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_purchase_with_a_lost_authorization_finishes_after_a_manual_void() {
     // With a shorter `RECOVERY_STALE_MS`, the other checkout instance could take the purchase over on a busy
     // machine, and bypass the breakpoint.

@@ -165,7 +165,7 @@ async fn abandon_a_payment_a_refund_and_a_hold(api: &ApiClient) {
 }
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn the_purchases_that_v0_2_0_has_left_stuck_end_after_the_upgrade(db: TestDb) {
         let (_dir, config) = stored_shop(Release("format-3-v0.2.0/stuck"), &db).await;

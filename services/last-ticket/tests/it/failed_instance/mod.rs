@@ -47,8 +47,8 @@ const SETTINGS: &[(&str, &str)] = &[
     ("SETTLE_AFTER_MS", "2000"),
 ];
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn buyers_get_tickets_during_each_outage_on_sqlite() {
     let plan = if seeds_from_env().is_some() { Outage::full_plan } else { Outage::short_plan };
     for seed in seeds_from_env().unwrap_or(1..=1) {
@@ -56,8 +56,8 @@ async fn buyers_get_tickets_during_each_outage_on_sqlite() {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn buyers_get_tickets_during_each_outage_on_postgres() {
     for seed in seeds_from_env().unwrap_or(2..=2) {
         let Some(db) = testkit::postgres().await else { return };

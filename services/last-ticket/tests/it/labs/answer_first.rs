@@ -48,8 +48,8 @@ pub(super) fn count_tables(text: &str) -> usize {
     text.split("\n\n").filter(|paragraph| paragraph.lines().filter(has_columns).count() > 1).count()
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_lab_also_answers_first_in_its_other_language() {
     // Other tests run these labs in Spanish, and all but lab 2 in English.
     const TESTED_IN_SPANISH: [usize; 6] = [1, 2, 5, 7, 12, 13];
@@ -71,8 +71,8 @@ async fn each_lab_also_answers_first_in_its_other_language() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_single_lab_waits_before_each_further_table_even_in_a_tall_terminal() {
     let Some(folder) = learner_folder() else { return };
     // Without PostgreSQL, the lab prints its recorded tables at once.

@@ -68,8 +68,8 @@ async fn assert_reports_broken_lock(lab_number: &str, lock_requests: usize) {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn labs_3_and_8_report_a_lock_that_oversells() {
     assert_reports_broken_lock("3", 1).await;
     assert_reports_broken_lock("8", 1).await;

@@ -46,8 +46,8 @@ const EXPECTED_OUTPUT: &[(usize, &[&str])] = &[
     (7, &["ana: 201", "ben: 000", "total: sold "]),
 ];
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn every_block_succeeds_with_the_tokens_and_fails_without_them() {
     if !crate::support::console::can_paste() {
         return;
@@ -83,8 +83,8 @@ async fn every_block_succeeds_with_the_tokens_and_fails_without_them() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_block_accepts_an_address_copied_from_a_browser() {
     if !crate::support::console::can_paste() {
         return;
@@ -97,8 +97,8 @@ async fn a_block_accepts_an_address_copied_from_a_browser() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_lab_and_its_block_keep_a_proxy_prefix_that_has_the_name_of_a_page() {
     if !crate::support::console::can_paste() {
         return;

@@ -19,8 +19,8 @@ async fn is_delayed(shop: &AllInOne) -> bool {
     points.find(|point| point["point"] == "raft.round-trip").unwrap()["armed"] != 0
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     let (shop, url) = shop_with_a_race().await;
     let mut lab = tokio::process::Command::from(lab_command(&["3", "--no-pause", "--target", &url]));
@@ -60,8 +60,8 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn ctrl_c_removes_the_injected_delay_from_the_target_shop() {
     let (shop, url) = shop_with_a_race().await;
     let mut lab = Program::spawn("lab", lab_command(&["3", "--no-pause", "--target", &url]).into()).unwrap();

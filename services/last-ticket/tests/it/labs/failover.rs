@@ -38,8 +38,8 @@ async fn wait_for_servers_to_exit(bin_dir: &TempDir) {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn only_partitioned_unchecked_redis_oversells_and_the_users_redis_is_untouched() {
     let Some(bin_dir) = redis_wrapper() else { return };
     let temp_dir = tempdir().unwrap();
@@ -76,8 +76,8 @@ async fn only_partitioned_unchecked_redis_oversells_and_the_users_redis_is_untou
     assert_eq!(fs::read_dir(&temp_dir).unwrap().count(), 0);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn sigkill_leaves_no_redis_server() {
     let Some(bin_dir) = redis_wrapper() else { return };
     let temp_dir = tempdir().unwrap();

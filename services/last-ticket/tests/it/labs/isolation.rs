@@ -90,8 +90,8 @@ fn ticket_counts(row: &[String]) -> String {
     row[1..].iter().map(|cell| &cell[..1]).collect::<Vec<_>>().join(", ")
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn concurrent_labs_reproduce_the_published_results_and_leave_user_tables_alone() {
     let Some((_db, url, mut user)) = database().await else { return };
     user.execute("create table event as select 7::bigint as available; create table ticket ()")
@@ -141,8 +141,8 @@ fn assert_published_copies_match(repository: &Path, measured: &[Vec<String>]) {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn ctrl_c_deletes_the_schema() {
     // The lab waits in its first `create table`, until this session releases the lock.
     const BREAKPOINT: &str = "select pg_advisory_lock(13);
@@ -172,8 +172,8 @@ async fn ctrl_c_deletes_the_schema() {
     assert_eq!(count_schemas().await, 0);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_temporary_server_ignores_foreign_variables_and_is_deleted_afterwards() {
     if testkit::Tool::POSTGRES.find().is_none() {
         return;
@@ -193,8 +193,8 @@ async fn a_temporary_server_ignores_foreign_variables_and_is_deleted_afterwards(
     assert_eq!(files_in(&temp_dir).len(), 0);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
     if testkit::Tool::POSTGRES.find().is_none() {
         return;
@@ -220,8 +220,8 @@ async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
     eventually(DEADLINE, "the end of the server", async || is_gone().then_some(())).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn without_a_server_the_lab_runs_on_sqlite_and_says_what_it_has_not_measured() {
     let bin_dir = world_writable_folder();
     hide_postgres(bin_dir.path());
@@ -239,8 +239,8 @@ async fn without_a_server_the_lab_runs_on_sqlite_and_says_what_it_has_not_measur
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_wrong_url_is_an_error_without_its_password() {
     let url = format!("postgres://me:hunter2@127.0.0.1:{}/mine", testkit::free_ports(1)[0]);
     let printed = run_expecting(EXIT_COULD_NOT_RUN, lab(&[]).env("LAB_DATABASE_URL", url)).await;
@@ -248,8 +248,8 @@ async fn a_wrong_url_is_an_error_without_its_password() {
     assert!(!printed.contains("hunter2"), "{printed}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_workshop_passes_the_url_on_fits_a_panel_and_keeps_earlier_progress() {
     const EARLIER_PROGRESS: &str =
         "lang: es\nlanguage: python\nplan: short\nat: lab 5\ndone: lab 1\ndone: exercise 6\n";
@@ -275,8 +275,8 @@ async fn the_workshop_passes_the_url_on_fits_a_panel_and_keeps_earlier_progress(
     );
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_by_hand_block_works_with_a_shop_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
     let url = format!("http://127.0.0.1:{}", shop.api.ports().front_door);

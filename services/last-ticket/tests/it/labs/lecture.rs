@@ -33,8 +33,8 @@ fn lab_in(folder: &Path, args: &[&str]) -> Command {
     command
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_labs_of_the_guide_run_in_its_shop_and_show_the_phones_the_right_answer() {
     let [start, spanish_start] = GUIDES.map(|guide| commands(guide, "--phones").concat());
     assert_eq!(start, spanish_start);

@@ -174,8 +174,8 @@ async fn read_stream_until(shop: &AllInOne, text: &str) -> String {
     String::from_utf8_lossy(&received).into_owned()
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn lab_1_sells_seats_twice_without_a_lock() {
     let printed = run_to_success(&["1", "--guess", "1"]);
     let sold = number_after(&printed, "without a lock 10 ");
@@ -192,8 +192,8 @@ async fn lab_2_needs_more_than_a_mutex_with_two_instances() {
     assert!(printed.contains("No acertaste. La respuesta correcta es la B: 10 con una, más de 10 con dos."));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_in_a_failover() {
     let (shop, url) = shop_with_tokens().await;
     let lab = move || run_to_success_with(&["4", "--target", &url], &[WITHOUT_REDIS]);
@@ -212,8 +212,8 @@ async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_in_a_failover() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     let (shop, url) = shop_with_tokens().await;
     let printed = run_to_success(&["5", "--target", &url]);
@@ -313,15 +313,15 @@ fn the_worksheet_refers_to_the_your_service_guide_in_both_languages() {
     }
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn lab_6_charges_twice_without_a_stable_key() {
     let printed = run_to_success(&["6", "--guess", "2"]);
     assert!(printed.contains("Your guess was right. The answer is B: 98 €."));
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
     let printed = run_to_success(&["7"]);
     assert!(printed.contains("no answer 1 the members reconnect 2 Ben tries again ticket 2"));
@@ -335,14 +335,14 @@ fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
     assert!(printed.contains(&format!("one by one 20 20 The right answer is {right_answer}.")));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn lab_8_oversells_if_the_lock_is_released_before_the_write() {
     assert!(run_with_race(&["8", "--guess", "1"]).await.contains("Your guess was wrong."));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn lab_9_ends_a_deadlock_by_its_time_limit_in_a_shop_with_tokens() {
     let (shop, url) = shop_with_tokens().await;
     let without_token =
@@ -356,14 +356,14 @@ async fn lab_9_ends_a_deadlock_by_its_time_limit_in_a_shop_with_tokens() {
     shop.stop().await;
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn lab_10_finishes_the_purchase_of_a_dead_checkout() {
     assert!(run_to_success(&["10"]).contains("The right answer is C: another checkout instance."));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens() {
     let (shop, url) = shop_with_tokens().await;
     let printed = run_to_success(&["11", "--target", &url]);
@@ -371,8 +371,8 @@ async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens(
     shop.stop().await;
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn lab_12_charges_a_double_click_twice_without_the_lock() {
     let printed = run_to_success(&["12"]);
     assert!(
@@ -382,8 +382,8 @@ fn lab_12_charges_a_double_click_twice_without_the_lock() {
     assert!(printed.contains("A unique constraint on the key does the same"));
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_lab_that_misses_its_effect_says_why_in_the_terminal_and_on_the_page() {
     let (shop, url) = shop_with_tokens().await;
     // No purchase begins, so no card is charged.
@@ -439,8 +439,8 @@ fn a_lab_that_does_not_exist_is_rejected_before_anything_starts() {
     assert!(plan::labs().all(|number| list.contains(&format!(" {number}  "))), "{list}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_page_of_the_target_shows_the_result() {
     let shop = AllInOne::on_sqlite().await;
     let target = format!("127.0.0.1:{}", shop.api.ports().front_door);

@@ -32,8 +32,8 @@ async fn the_first_screen_gives_the_length_of_the_plan() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_question_verdict_and_hint_fits_a_panel() {
     for (lang, flag, not_yet, hint) in
         [(Lang::En, "--lang=en", "not yet:", "Hint"), (Lang::Es, "--lang=es", "todavía no:", "Pista")]
@@ -58,7 +58,7 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
         }
 
         // An exercise's verdict stays visible beside each of its three hints.
-        for exercise in if thorough::enabled!() { 1..=7 } else { 2..=2 } {
+        for exercise in if testkit::is_thorough() { 1..=7 } else { 2..=2 } {
             learner.enter(&format!("exercise {exercise}"), not_yet).await;
             for step in 1..=3 {
                 assert!(learner.enter("h", &format!("{hint} {step}")).await.contains(not_yet));
@@ -83,8 +83,8 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_long_lab_pauses_before_its_text_scrolls_out_of_view() {
     let Some(folder) = learner_folder() else { return };
     let mut learner = Learner::start_in(PANEL_SIZE, folder.path(), &[], &["--lang=es", "--language=py"]);
@@ -96,8 +96,8 @@ async fn a_long_lab_pauses_before_its_text_scrolls_out_of_view() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn lab_4_sells_nothing_until_the_learner_has_had_time_to_open_its_page() {
     let Some(folder) = learner_folder() else { return };
     let mut learner = Learner::start_in(PANEL_SIZE, folder.path(), &[], &["--language=py"]);
@@ -130,8 +130,8 @@ async fn a_hint_stays_after_a_save_that_changes_neither_time_nor_size() {
     learner.enter("", "Hint 1 of 3").await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
     let Some(folder) = learner_folder() else { return };
     let folder = folder.path();
@@ -153,8 +153,8 @@ async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
     assert!(learner.wait_for_exit(0).await.ends_with("  docker compose run --rm workshop\r\n"));
 }
 
-#[thorough::only]
 #[test]
+#[ignore = "slow"]
 fn under_compose_lab_4_prints_the_logs_instead_of_a_link() {
     let output =
         super::lab_command(&["4", "--no-pause"]).envs([IN_COMPOSE, super::WITHOUT_REDIS]).output().unwrap();

@@ -176,8 +176,8 @@ async fn a_plain_begin_gets_the_learners_line_and_the_advice_to_begin_immediate(
     assert!(printed.contains("Write `begin immediate`"), "{printed}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_verdicts_are_in_the_learners_language() {
     let Some(folder) = learner_folder() else { return };
     let Exercise { command, starter, repaired } = load_exercise(folder.path(), "es_MX").await;
@@ -193,8 +193,8 @@ async fn the_verdicts_are_in_the_learners_language() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn other_correct_repairs_pass() {
     let Some(folder) = learner_folder() else { return };
     let Exercise { command, starter, repaired } = load_exercise(folder.path(), "C").await;
@@ -208,8 +208,8 @@ async fn other_correct_repairs_pass() {
     );
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_repair_that_does_other_damage_is_rejected_with_its_cause() {
     let Some(folder) = learner_folder() else { return };
     let Exercise { command, repaired, .. } = load_exercise(folder.path(), "C").await;

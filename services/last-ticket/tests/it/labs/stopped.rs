@@ -62,30 +62,30 @@ async fn stop_with(signal: &str) -> Stopped {
     Stopped { exit_code: status.code(), temp_files_left: fs::read_dir(temp_dir.path()).unwrap().count() }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn sigkill_leaves_no_shop_and_no_program() {
     assert_eq!(stop_with("KILL").await.exit_code, None);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn sigterm_also_leaves_no_files() {
     let stopped = stop_with("TERM").await;
     assert_eq!(stopped.exit_code, Some(EXIT_COULD_NOT_RUN));
     assert_eq!(stopped.temp_files_left, 0);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn ctrl_c_also_leaves_no_files() {
     let stopped = stop_with("INT").await;
     assert_eq!(stopped.exit_code, Some(EXIT_COULD_NOT_RUN));
     assert_eq!(stopped.temp_files_left, 0);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn ctrl_c_reconnects_the_lock_nodes_of_the_target() {
     let (shop, url) = shop_with_tokens().await;
 

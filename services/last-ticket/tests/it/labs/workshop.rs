@@ -141,8 +141,8 @@ async fn solve_three_exercises(locale: &str, labs_to_take: &[usize], phrases: Ph
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_empty_folder_leads_to_the_third_solved_exercise_in_english() {
     let phrases = Phrases {
         language_question: "which language",
@@ -153,8 +153,8 @@ async fn an_empty_folder_leads_to_the_third_solved_exercise_in_english() {
     solve_three_exercises("en_US.UTF-8", &[1, 2, 4], phrases).await;
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_empty_folder_leads_to_the_third_solved_exercise_in_spanish() {
     let phrases = Phrases {
         language_question: "qué lenguaje",
@@ -297,8 +297,8 @@ async fn an_old_runtime_is_named_before_the_first_step_and_blocks_nothing() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn saving_stops_an_endless_program_and_progress_follows_the_verdict() {
     let Some(folder) = learner_folder() else { return };
     let folder = folder.path();
@@ -325,8 +325,8 @@ async fn saving_stops_an_endless_program_and_progress_follows_the_verdict() {
     assert_eq!(read(folder, "01-race.py"), "");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_exercise_status_stays_at_the_bottom_of_the_screen() {
     let Some(folder) = learner_folder() else { return };
     let folder = folder.path();
@@ -400,8 +400,8 @@ async fn a_damaged_progress_file_loses_no_code_and_no_readable_line() {
     assert_eq!(fs::read(folder.join("workshop-progress.damaged.txt")).unwrap(), damaged);
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn among_other_files_the_workshop_has_its_own_folder_and_remembers_the_flags() {
     let Some(folder) = learner_folder() else { return };
     let folder = folder.path();

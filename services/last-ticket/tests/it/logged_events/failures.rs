@@ -18,8 +18,8 @@ impl ShopLog {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_rejected_write_is_stale_only_if_its_fence_row_has_a_newer_token() {
     const CLEANUP: &str = "delete from fence where owner is null";
     const LATER_HOLDER: &str = "update fence set token = token + 1 where owner is null";
@@ -44,8 +44,8 @@ async fn a_rejected_write_is_stale_only_if_its_fence_row_has_a_newer_token() {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_stale_write_without_a_newer_token_blames_the_version() {
     let (mut log, api) = ShopLog::start("").await;
     api.event("gala", 2).await;
@@ -82,8 +82,8 @@ async fn a_version_conflict_is_a_purchase_line_and_no_stale_write() {
     assert_eq!(first["target"], "last_ticket::purchases");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_sale_that_is_saved_only_when_its_driver_gives_up_is_logged() {
     // Giving up releases the lease, so this stops only the driver's regular write.
     const FAIL_REGULAR_WRITE: &str = "create trigger broken before update on purchase
@@ -98,8 +98,8 @@ async fn a_sale_that_is_saved_only_when_its_driver_gives_up_is_logged() {
     log.wait_for("checkout-", json!({ "message": "purchase completed", "buyer": "ana" })).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_reconciler_names_a_refund_mismatch() {
     let (mut log, api) = ShopLog::start("").await;
     let event = api.event("gala", 1).await;
@@ -120,8 +120,8 @@ async fn the_reconciler_names_a_refund_mismatch() {
     assert!(lines.contains("already used with a different amount"), "{lines}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn ctrl_c_after_a_purchase_captures_its_payment_and_logs_no_warning() {
     testkit::repeat_until("all payments are captured, and the log has no warning", async || {
         let (log, api) = ShopLog::start("warn").await;
@@ -162,8 +162,8 @@ async fn a_fatal_error_is_json_only_if_that_format_was_requested() {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_fault_is_not_logged_as_cleared_while_an_instance_may_still_have_it() {
     // A second front door knows one real inventory instance, and one that does not respond.
     let (shop, shop_api) = ShopLog::start("off").await;

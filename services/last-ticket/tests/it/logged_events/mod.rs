@@ -107,8 +107,8 @@ async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_th
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn each_hold_of_a_crowd_is_logged_or_counted() {
     const BUYERS: u64 = 100;
     let (mut log, api) = ShopLog::start("").await;
@@ -131,8 +131,8 @@ async fn each_hold_of_a_crowd_is_logged_or_counted() {
     assert!(holds_per_line(&log).len() < BUYERS as usize, "no line was omitted");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_rejected() {
     let (mut log, api) = ShopLog::start("").await;
     let shop = buyers::Shop::new(&format!("http://127.0.0.1:{}", api.ports().front_door)).unwrap();
@@ -157,8 +157,8 @@ async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_reje
     assert_eq!(log.matching("", &expired).len(), 1, "only the leader logs it");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_health_change_names_the_caller_and_its_upstream() {
     let (mut log, _api) = ShopLog::start("info").await;
     std::fs::remove_file(log.dir.path().join("billing.db")).unwrap();
@@ -224,14 +224,14 @@ async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_lev
     assert!(changes.windows(2).all(|pair| pair[0]["message"] != pair[1]["message"]), "{changes:?}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_failover_and_a_lost_quorum_are_logged_once_with_their_recovery() {
     assert_failover_and_quorum_loss_are_logged("", "INFO").await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_log_of_only_warnings_also_shows_the_recovery() {
     assert_failover_and_quorum_loss_are_logged("warn", "WARN").await;
 }

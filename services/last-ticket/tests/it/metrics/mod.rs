@@ -116,7 +116,7 @@ async fn expected_series(api: &ApiClient, sales: &[Sale]) -> Series {
 }
 
 for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn each_series_starts_at_0_and_then_matches_the_audit(db: TestDb) {
         let shop = AllInOne::start(Some(db), |config| config.session_ttl = LONG_SESSION_TTL).await;
         let api = &shop.api;
@@ -145,8 +145,8 @@ for_each_engine! {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_killed_service_loses_only_its_own_metrics_until_it_restarts() {
     let mut deployment = Deployment::start(Topology::Embedded).await;
     let api = &deployment.api.clone();

@@ -64,7 +64,7 @@ pub(super) async fn races(api: &ApiClient) -> Vec<Sale> {
     let mut sales = Vec::new();
     for (row, (strategies, label)) in pairs.into_iter().enumerate() {
         for (column, follow_up) in follow_ups.into_iter().enumerate() {
-            if thorough::enabled!() || row % follow_ups.len() == column {
+            if testkit::is_thorough() || row % follow_ups.len() == column {
                 let events = race(api, sales.len(), strategies, follow_up).await;
                 sales.push(Sale { events, labels: label.to_owned() });
             }
@@ -128,7 +128,7 @@ pub(super) async fn double_charges(api: &ApiClient) -> Vec<Sale> {
         (PaymentSentTwice, "none", "fresh", "card_ok", "none"),
         (LostReply, "raft", "fresh", "card_lost_reply", "raft"),
     ];
-    if thorough::enabled!() {
+    if testkit::is_thorough() {
         for duplicate in [ThirdClick("unique"), PaymentSentTwice, LostReply] {
             for (strategy, key) in
                 [("none", "stable"), ("none", "fresh"), ("unique", "stable"), ("unique", "fresh")]

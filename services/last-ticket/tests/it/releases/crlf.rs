@@ -27,12 +27,12 @@ const FORMAT_3_CHECKSUMS: Checksums = Checksums {
 };
 
 testkit::for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn the_first_release_with_crlf_is_converted(db: TestDb) {
         assert_opens(Release("format-1-v0.1.0"), FORMAT_1_CHECKSUMS, &db).await;
     }
 
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_later_release_with_crlf_continues(db: TestDb) {
         assert_opens(Release("format-3-v0.2.0"), FORMAT_3_CHECKSUMS, &db).await;
     }

@@ -14,7 +14,7 @@ use super::data::{assert_node_continues, assert_shop_continues, execute, stored_
 const FIRST_RELEASE: Release = Release("format-1-v0.1.0");
 
 testkit::for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn no_store_is_upgraded_if_one_is_from_a_newer_version(db: TestDb) {
         let (dir, config) = stored_shop(Release("format-2-v0.1.0"), &db).await;
@@ -42,7 +42,7 @@ testkit::for_each_engine! {
 }
 
 testkit::for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn an_upgrade_resumes_after_a_failed_migration(db: TestDb) {
         let (dir, config) = stored_shop(FIRST_RELEASE, &db).await;
         // Make the migration fail midway: it creates this table after dropping the old ones. The other stores

@@ -40,7 +40,7 @@ macro_rules! release {
             use super::*;
 
             testkit::for_each_engine! {
-                on_postgres: #[thorough::only];
+                on_postgres: #[ignore = "slow"];
 
                 async fn the_shop_continues(db: testkit::TestDb) {
                     let (dir, config) = data::stored_shop(Release($folder), &db).await;

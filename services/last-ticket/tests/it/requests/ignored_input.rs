@@ -82,8 +82,8 @@ async fn a_header_that_a_client_relies_on_is_named_unless_the_route_reads_it() {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_shop_without_faults_says_that_it_has_ignored_one() {
     let shop = AllInOne::with_config(|config| config.no_faults = true).await;
     shop.api.event("calm", 5).await;

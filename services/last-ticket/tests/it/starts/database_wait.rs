@@ -51,8 +51,8 @@ async fn reject_login(mut client: TcpStream) -> std::io::Result<()> {
     client.write_all(&error_response).await
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_service_waits_until_its_database_server_has_started() {
     let Some(db) = testkit::postgres().await else { return };
     let server = db.host().to_owned();
@@ -100,8 +100,8 @@ async fn the_wait_names_the_server_and_ends_at_sigterm_or_at_its_limit() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_rejected_login_or_a_malformed_url_fails_without_a_wait() {
     let Some(db) = testkit::postgres().await else { return };
     let stranger = format!("postgres://stranger:wrong@{}/shop", db.host());
@@ -126,8 +126,8 @@ async fn a_revocation_list_in_the_home_folder_fails_before_any_connection() {
     assert!(error.contains("root.crl may revoke"), "{error}");
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn pgrequiressl_rejects_a_server_without_tls_unless_sslmode_is_set() {
     let Some(db) = testkit::own_postgres().await else { return };
     let error = startup_error(command("gateway", db.url()).env("PGREQUIRESSL", "1")).await;

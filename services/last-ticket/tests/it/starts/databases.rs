@@ -6,8 +6,8 @@ use testkit::{DEADLINE, eventually};
 use super::{buy, startup_error};
 use crate::support::{ApiClient, free_ports, program};
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_second_shop_is_rejected_until_the_first_one_has_ended() {
     // Returns a row once both inventory instances hold their two shared advisory locks.
     const ALL_LOCKS_HELD: &str = "select from pg_locks join pg_database on oid = database

@@ -55,8 +55,8 @@ async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
     shop.kill().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_lost_lock_folder_is_named_and_the_advice_works() {
     let temp = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -95,8 +95,8 @@ async fn a_lost_lock_folder_is_named_and_the_advice_works() {
     follow_advice(&error, &dir, &ports).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_backup_that_was_copied_over_a_longer_log_is_rejected_and_the_advice_works() {
     let temp = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -124,8 +124,8 @@ async fn a_backup_that_was_copied_over_a_longer_log_is_rejected_and_the_advice_w
     follow_advice(&error, &dir, &ports).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_manuals_commands_back_up_and_restore_a_shop() {
     let manual =
         fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md")).unwrap();
@@ -166,8 +166,8 @@ async fn the_shop_does_not_advise_to_delete_the_lock_folders_of_a_newer_version(
 }
 
 /// An earlier release replaced a deleted lock folder with a new one at startup, so users may have these.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_lock_folder_that_was_replaced_by_a_new_one_is_rejected_and_the_advice_works() {
     let temp = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -182,8 +182,8 @@ async fn a_lock_folder_that_was_replaced_by_a_new_one_is_rejected_and_the_advice
     follow_advice(&error, &dir, &ports).await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_first_start_that_was_killed_is_finished_by_the_next() {
     let dir = tempfile::tempdir().unwrap();
     // The kill left one member without a cluster, an empty secret, and a half-written identity file.
@@ -210,8 +210,8 @@ async fn a_second_shop_in_the_same_folder_is_rejected_and_the_first_continues() 
     first.kill().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_database_file_that_cannot_be_written_is_named() {
     let temp = tempfile::tempdir().unwrap();
     let ports = free_ports();

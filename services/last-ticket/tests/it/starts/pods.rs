@@ -93,8 +93,8 @@ impl Pods {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_member_that_lost_its_volume_rejoins_by_the_steps_in_its_error() {
     let Some(db) = testkit::postgres().await else { return };
     let pods = Pods::new(db);

@@ -120,8 +120,8 @@ fn assert_not_called(listeners: Vec<TcpListener>) {
     }
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let dir = dirs[0].path();
@@ -167,8 +167,8 @@ async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
     assert_eq!(moved_back.ports == default_ports, were_defaults_free, "{moved_back:?}");
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_shop_never_calls_the_ports_that_its_lock_cluster_had_before() {
     let dir = tempfile::tempdir().unwrap();
     let old_ports = free_ports();

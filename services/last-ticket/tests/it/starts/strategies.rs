@@ -65,8 +65,8 @@ async fn a_strategy_without_its_server_is_rejected_before_any_data_exists() {
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_strategy_with_its_server_sells() {
     for strategy in [Strategy::Redis, Strategy::Etcd, Strategy::Consul] {
         let Some(server) = LockServer::start(strategy.name()).await else { continue };
@@ -97,8 +97,8 @@ async fn a_strategy_with_its_server_sells() {
     shop.kill().await;
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_strategy_whose_server_is_down_is_rejected_by_the_shop_and_makes_inventory_not_ready() {
     let Some(mut redis) = LockServer::start("redis").await else { return };
     let dir = tempfile::tempdir().unwrap();

@@ -83,8 +83,8 @@ async fn an_error_names_the_variable_of_another_project() {
     }
 }
 
-#[thorough::only]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_start_message_names_the_variables_and_where_the_data_goes() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();

@@ -56,14 +56,14 @@ async fn assert_does_not_sell(api: &ApiClient, checkout_port: u16) {
 }
 
 for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn each_lost_database_stops_the_shop_until_it_is_back(db: TestDb) {
         let dir = tempfile::tempdir().unwrap();
         let shop = Stopped::new(dir.path(), &db);
         shop.sell_to("ana").await;
 
-        for service in testkit::sample(SERVICES, if thorough::enabled!() { 4 } else { 1 }) {
+        for service in testkit::sample(SERVICES, if testkit::is_thorough() { 4 } else { 1 }) {
             shop.rename(service, "aside").await;
             shop.assert_refuses(service).await;
             // The first start has created the database.
@@ -104,7 +104,7 @@ for_each_engine! {
         shop.back_up("whole").await;
 
         let pairs = [["billing", "gateway"], ["inventory", "checkout"]];
-        for lost in &pairs[if thorough::enabled!() { 0 } else { 1 }..] {
+        for lost in &pairs[if testkit::is_thorough() { 0 } else { 1 }..] {
             for service in SERVICES {
                 shop.restore("whole", service).await;
             }
@@ -147,7 +147,7 @@ for_each_engine! {
     async fn an_incomplete_set_of_an_earlier_release_is_refused(db: TestDb) {
         let (_dir, config) = stored_shop(Release("format-15-v0.14.0"), &db).await;
         let shop = Stopped { config, db: &db };
-        for service in testkit::sample(SERVICES, if thorough::enabled!() { 4 } else { 1 }) {
+        for service in testkit::sample(SERVICES, if testkit::is_thorough() { 4 } else { 1 }) {
             shop.rename(service, "aside").await;
             shop.assert_refuses(service).await;
             shop.rename("aside", service).await;
@@ -186,7 +186,7 @@ for_each_engine! {
         shop.sell_to("ben").await;
     }
 
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn separate_services_sell_only_while_their_databases_match(db: TestDb) {
         let other_database = ["checkout", "inventory"].map(|service| db.url_for(&format!("other_{service}")));
         let mut shop = Deployment::start_with(Topology::Balanced, Some(db), &[]).await;

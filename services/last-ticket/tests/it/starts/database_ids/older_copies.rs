@@ -28,7 +28,7 @@ async fn assemble(shop: &Stopped<'_>, sources: [&str; 4]) {
 }
 
 for_each_engine! {
-    on_postgres: #[thorough::only];
+    on_postgres: #[ignore = "slow"];
 
     async fn only_four_matching_or_four_empty_databases_sell(db: TestDb) {
         let dir = tempfile::tempdir().unwrap();
@@ -40,7 +40,7 @@ for_each_engine! {
 
         let all = (0..256).map(|case| [0, 2, 4, 6].map(|shift| SOURCES[(case >> shift) & 3]));
         let (matching, mixed): (Vec<_>, Vec<_>) = all.partition(|sources| *sources == [sources[0]; 4]);
-        let count = match (thorough::enabled!(), &shop.config.database_url) {
+        let count = match (testkit::is_thorough(), &shop.config.database_url) {
             (false, _) => 4,
             (true, None) => mixed.len(),
             (true, Some(_)) => 24,
@@ -51,7 +51,7 @@ for_each_engine! {
             let setting = suggested_setting(&error);
 
             // One error names all that is needed, and one sale makes the setting unnecessary.
-            if thorough::enabled!() && index % 12 == 0 {
+            if testkit::is_thorough() && index % 12 == 0 {
                 shop.config.accept.accept_databases = vec![setting.to_owned()];
                 shop.sell_to("ana").await;
                 shop.config.accept.accept_databases.clear();
@@ -78,7 +78,7 @@ for_each_engine! {
             ("inventory", "checkout"),
             ("checkout", "inventory and billing"),
         ];
-        for &(service, partners) in &cases[if thorough::enabled!() { 0 } else { 2 }..] {
+        for &(service, partners) in &cases[if testkit::is_thorough() { 0 } else { 2 }..] {
             assemble(&shop, ["newer"; 4]).await;
             shop.restore("older", service).await;
             shop.assert_refuses_because(&reason(service, partners)).await;
@@ -96,7 +96,7 @@ for_each_engine! {
         shop.assert_refuses_because(&reason).await;
     }
 
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_backup_from_before_the_upgrade_is_an_older_copy(db: TestDb) {
         let (_dir, config) = stored_shop(Release("format-16-v0.15.0"), &db).await;
         let shop = Stopped { config, db: &db };
@@ -109,7 +109,7 @@ for_each_engine! {
         shop.sell_to("ana").await;
     }
 
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn an_older_checkout_starts_without_its_partners_but_does_not_sell(db: TestDb) {
         let mut shop = Deployment::start_with(Topology::Balanced, Some(db), &[]).await;
         let api = shop.api.clone();

@@ -33,8 +33,8 @@ async fn an_instance_does_not_sell_until_its_database_has_its_id_again() {
     shop.stop().await.unwrap();
 }
 
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_running_instance_does_not_sell_from_a_recreated_database() {
     let Some(db) = testkit::postgres().await else { return };
     let (server, name) =
@@ -58,8 +58,8 @@ async fn a_running_instance_does_not_sell_from_a_recreated_database() {
 }
 
 /// Unlike `drop database`, this leaves the instance's connections open.
-#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_running_instance_does_not_sell_from_a_recreated_schema() {
     let Some(db) = testkit::postgres().await else { return };
     let mut shop = Deployment::start_with(Topology::Balanced, Some(db), &[]).await;
@@ -82,7 +82,7 @@ async fn a_running_instance_does_not_sell_from_a_recreated_schema() {
 }
 
 for_each_engine! {
-    #[thorough::only]
+    #[ignore = "slow"]
     async fn a_correct_shop_finds_no_mismatch_when_instances_are_killed_during_sales(db: TestDb) {
         const INSTANCES: [(&str, usize); 7] = [
             ("checkout", 1), ("checkout", 2), ("inventory", 1), ("inventory", 2),

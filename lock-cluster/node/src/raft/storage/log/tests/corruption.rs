@@ -129,8 +129,8 @@ fn a_log_truncated_at_any_byte_keeps_all_complete_records() {
 
 #[test]
 fn a_damaged_log_is_refused() {
-    const RANDOM_CASES: u32 = if thorough::enabled!() { 500 } else { 50 };
-    let seed: u64 = if thorough::enabled!() { rand::random() } else { 1 };
+    let random_cases: u32 = if testkit::is_thorough() { 500 } else { 50 };
+    let seed: u64 = if testkit::is_thorough() { rand::random() } else { 1 };
     println!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let sample = write_sample_log();
@@ -138,7 +138,7 @@ fn a_damaged_log_is_refused() {
     // Flip single bits.
     for offset in 0..sample.bytes.len() {
         // The quick run damages one bit of each byte.
-        for bit in (0..8).filter(|bit| thorough::enabled!() || *bit == offset % 8) {
+        for bit in (0..8).filter(|bit| testkit::is_thorough() || *bit == offset % 8) {
             let mut damaged = sample.bytes.clone();
             damaged[offset] ^= 1 << bit;
             assert_refused_or_same(&sample, &damaged, &format!("bit {bit} of byte {offset}"));
@@ -146,7 +146,7 @@ fn a_damaged_log_is_refused() {
     }
 
     // Overwrite two to five random bytes.
-    for _ in 0..RANDOM_CASES {
+    for _ in 0..random_cases {
         let mut damaged = sample.bytes.clone();
         for _ in 0..rng.random_range(2..6) {
             let offset = rng.random_range(0..damaged.len());
