@@ -1,7 +1,7 @@
 // The parts of the race's picture that show the database: its row at one moment, a check that refuses a
-// write, and the audit's verdict. Each part has its corner at (0, 0), and `race.js` moves it to its place.
+// write, and the audit's verdict. Each part has its corner at (0, 0), and a layout moves it to its place.
 
-import { isAboutSeats, levelOf } from "../scene.js";
+import { isAboutSeats, levelOf, namesOf } from "../scene.js";
 import { t } from "../words.js";
 import { audited, box, disc, group, icon, moved, text, widthOf } from "./draw.js";
 import { fitted } from "./fit.js";
@@ -40,8 +40,33 @@ export function valueOf({ available, isUsed }) {
   return available === 1 ? t("1 free") : t("{0} free", available);
 }
 
+/** @param {Scene} scene */
+export const titleOfCell = ({ setup }) => t(isAboutSeats(setup) ? "The database row" : "The purchase key");
+
+/** @type {(scene: Scene) => SVGElement | undefined} The database row before the first read. */
+export function drawFirstCell(scene) {
+  const { row } = scene;
+  if (!row) return scene.event_id ? drawUnknown(SMALL) : undefined;
+  return drawStored(scene, {
+    available: row.available,
+    version: row.version,
+    isUsed: Boolean(row.owner),
+    owners: [],
+  });
+}
+
+/**
+ * The database's side of a step, if it has one.
+ * @type {(scene: Scene, row: import("./race-rows.js").Row) => SVGElement | undefined}
+ */
+export function drawCell(scene, { column, kind, stored, check, isHarmful }) {
+  if (check) return drawCheck(scene, check, namesOf(scene.setup)[column]);
+  if (stored) return (isHarmful ? drawHarm : drawStored)(scene, stored);
+  return kind === "next" ? drawUnknown(LARGE) : undefined;
+}
+
 /** @type {(height: number) => SVGElement} A database row that is not known, or not yet. */
-export const drawUnknown = (height) =>
+const drawUnknown = (height) =>
   group(
     "soft",
     background({ width: CELL, height, look: "stroke thin dashed" }),
@@ -49,7 +74,7 @@ export const drawUnknown = (height) =>
   );
 
 /** @type {(scene: Scene, stored: Stored) => SVGElement} */
-export function drawStored({ setup }, stored) {
+function drawStored({ setup }, stored) {
   const { owners, token, version } = stored;
   const [owner] = owners;
   const showsVersion = setup.protection === "raft" && version !== undefined;
@@ -78,7 +103,7 @@ export function drawStored({ setup }, stored) {
 }
 
 /** @type {(scene: Scene, stored: Stored) => SVGElement} The database row after the second accepted write. */
-export function drawHarm({ setup }, stored) {
+function drawHarm({ setup }, stored) {
   const twice = isAboutSeats(setup)
     ? [
         iconAt("seat", { x: 68, y: 116, scale: 1.25, look: "bad-pale" }),
@@ -102,7 +127,7 @@ export function drawHarm({ setup }, stored) {
 }
 
 /** @type {(scene: Scene, check: import("./race-rows.js").Check, name: string) => SVGElement} */
-export function drawCheck({ setup }, { by, own, stored }, name) {
+function drawCheck({ setup }, { by, own, stored }, name) {
   if (by === "isolation") return drawSerializationFailure();
   const mine = String(own ?? "?");
   const rows = String(stored ?? "?");
