@@ -1,7 +1,7 @@
 // Sends requests to the front door.
 
 import { tabStorage } from "./storage.js";
-import { explain, ifEnglish, t } from "./words.js";
+import { explain, t } from "./words.js";
 
 let signedIn = signIn();
 // A link that is pasted into an open page does not load the page again.
@@ -20,7 +20,7 @@ async function signIn() {
     .then((response) => response.json())
     .catch(() => null);
   if (answer?.token) tabStorage.setItem("presenter-token", answer.token);
-  else askForToken(null, answer?.detail, t("This link is used or too old."));
+  else askForToken(null, t("This link is used or too old."));
 }
 
 /** Sends a request and returns the answer. Without an answer, it returns the status 0 and does not throw. */
@@ -45,7 +45,7 @@ export async function ask(method, path, request = {}) {
     const answer = parse(text);
     // A proxy has cut the body short, or has replaced it with an HTML page.
     if (response.ok && answer === null && (text || response.status === 201)) throw new Error("the response is unreadable");
-    if (response.status === 401 && mayPrompt && askForToken(token, answer?.detail)) return ask(method, path, request);
+    if (response.status === 401 && mayPrompt && askForToken(token)) return ask(method, path, request);
     return {
       ok: response.ok,
       status: response.status,
@@ -64,10 +64,10 @@ export async function ask(method, path, request = {}) {
 }
 
 /** Asks for the presenter's token, except if another request has just done so. Returns whether there is a new token. */
-function askForToken(used, detail, why = t("This needs the presenter's token.")) {
+function askForToken(used, why = t("This needs the presenter's token.")) {
   if (tabStorage.getItem("presenter-token") === used) {
     const where = t("The shop has printed it at its start, or has read it from PRESENTER_TOKEN. Behind a tunnel or proxy, start the shop with --public-url. On Kubernetes, see helm status. Under Docker Compose:");
-    const words = ifEnglish(detail) ?? `${why} ${where} docker compose exec boxoffice cat /secrets/presenter`;
+    const words = `${why} ${where} docker compose exec boxoffice cat /secrets/presenter`;
     const entered = prompt(`${words}\n\n${t("Presenter's token:")}`)?.trim();
     if (!entered) return false;
     tabStorage.setItem("presenter-token", entered);

@@ -1,6 +1,6 @@
 // A scene, as `/v1/scene` describes it, and its sentences. The talk, "Explore" and the phones use them.
 
-import { explain, ifEnglish, t } from "./words.js";
+import { explain, t } from "./words.js";
 
 /**
  * @typedef {{
@@ -188,5 +188,5 @@ export function describeAnswer({ answer, started }) {
   if (answer === "sold-out") return t("Sold out");
   if (answer === "purchase-in-progress") return t("Already in progress");
   if (answer === "pending") return t("Not finished yet");
-  return answer ? (ifEnglish(answer) ?? explain(answer)) : "";
+  return answer ? explain(answer) : "";
 }

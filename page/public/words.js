@@ -4,12 +4,14 @@ import PHONE from "./phone/spanish.js";
 import RACE from "./pictures/spanish/race.js";
 import RAFT from "./pictures/spanish/raft.js";
 import SALE from "./pictures/spanish/sale.js";
+import { sentenceFor } from "./rejections.js";
 import { PROBLEMS } from "./spanish/problems.js";
+import REJECTIONS from "./spanish/rejections.js";
 import SHARED from "./spanish/shared.js";
 import { browserStorage } from "./storage.js";
 import TALK from "./talk/spanish.js";
 
-export const SPANISH = { ...SHARED, ...RACE, ...RAFT, ...SALE, ...PHONE, ...TALK };
+export const SPANISH = { ...SHARED, ...REJECTIONS, ...RACE, ...RAFT, ...SALE, ...PHONE, ...TALK };
 
 const chosen = new URLSearchParams(location.search).get("lang");
 if (chosen) browserStorage.setItem("lang", chosen);
@@ -26,10 +28,9 @@ export const ifEnglish = (sentence) => (isSpanish ? undefined : sentence);
 
 /** Explains the error with this name. `problem` is the server's document about it, if there is one. */
 export function explain(name, status, problem) {
-  if (isSpanish && typeof PROBLEMS[name] === "string") {
-    const fields = problem?.errors?.map(({ pointer }) => pointer).filter(Boolean).join(", ");
-    return fields ? `${PROBLEMS[name]} ${t("Fields: {0}.", fields)}` : PROBLEMS[name];
-  }
+  const sentence = sentenceFor(name, problem);
+  if (typeof sentence === "string") return t(sentence, problem?.limit);
+  if (isSpanish && typeof PROBLEMS[name] === "string") return PROBLEMS[name];
   return ifEnglish(problem?.detail ?? problem?.title) ?? t("The server has answered with the error {0}.", name || status);
 }
 

@@ -1,14 +1,12 @@
-// The errors of the shop in Spanish. `src/domain/problems.md` lists them, and a test compares the two lists.
+// The errors of the shop in Spanish, except those of `../rejections.js`. `src/domain/problems.md` lists them
+// all, and a test checks that each has a translation.
 
 const RETRY = "Inténtalo de nuevo.";
 
 /** @type {Record<string, string>} */
 export const PROBLEMS = {
   // every service
-  "invalid-request": "La petición tiene un valor no válido.",
-  "unauthorized": "Esto necesita el token del presentador.",
   "cross-site-request": "La petición viene de otro sitio. Usa la página de la tienda.",
-  "faults-disabled": "Los fallos están desactivados en esta tienda.",
   "not-found": "La tienda no encuentra lo que se pidió.",
   "unknown-fault-point": "No hay un punto de fallo con ese nombre.",
   "method-not-allowed": "Esta dirección no admite ese método.",
@@ -19,48 +17,16 @@ export const PROBLEMS = {
   "unknown-host":
     "La tienda no conoce este nombre de servidor. Detrás de un túnel o proxy, iníciala con --public-url.",
   "internal": "El servicio tuvo un error inesperado. Su registro tiene la causa.",
-  "overloaded": `Hay demasiadas peticiones en curso. ${RETRY}`,
   "not-ready": "Un servicio aún no está listo.",
-  "outcome-unknown": "Se perdió una respuesta, y quizá la petición se ejecutó. Repítela sin cambios.",
-  "database-busy": `La base de datos está ocupada o no responde. ${RETRY}`,
   "database-mismatch": "Las bases de datos de la tienda no se corresponden. Avisa a quien la administra.",
-  "injected-fault": "Se provocó un fallo a propósito.",
   "unspecified": "Otro servidor, quizá un proxy, respondió con un error.",
   // events and purchases
   "idempotency-key-missing": "Falta la clave de compra (Idempotency-Key).",
   "idempotency-key-invalid": "La clave de compra (Idempotency-Key) no es válida.",
   "unknown-strategy": "No hay una estrategia con ese nombre.",
-  "payment-declined": "La tarjeta fue rechazada. No se cobró nada.",
-  "event-not-found": "No hay un evento con ese id.",
-  "purchase-not-found": "No hay una compra con ese id.",
-  "event-exists": "Ya hay otro evento con ese id.",
-  "sold-out": "No quedan suficientes asientos libres. No se compró nada.",
-  "hold-expired": "La reserva caducó antes de confirmarse. Compra otra vez.",
-  "purchase-cancelled": "La compra se canceló antes de terminar. No se cobró nada.",
-  "purchase-in-progress": "La compra con esta clave de compra aún no ha terminado.",
-  "idempotency-key-reused":
-    "Esta clave ya tiene otra compra. Reinténtala sin cambios: una clave nueva cobra otra vez.",
-  "limit-reached": "El comprador superaría el límite de boletos de este evento.",
-  "unknown-event": "La compra nombra un evento que no existe.",
   "mixed-currencies": "Los eventos tienen monedas distintas. Haz una compra por moneda.",
-  "purchase-refused": "El inventario o la facturación rechazó la compra.",
-  "busy": `Demasiadas peticiones usan esta clave de compra a la vez. ${RETRY}`,
-  "contended": `Otros compradores cambiaron el inventario en cada intento. ${RETRY}`,
-  "lock-unavailable": "El clúster de bloqueo no concedió el bloqueo. Revisa sus miembros.",
-  "strategy-unavailable": "Esta estrategia necesita un servidor que falta o no responde.",
   // the front door
-  "action-refused": "No hay escena en curso, o este paso no es posible ahora.",
-  "event-on-stage": "El presentador vende este evento paso a paso. No se hizo nada.",
-  "vote-closed": "La votación está cerrada.",
-  "round-running": "Ya hay una ronda en curso. Espera a que termine.",
-  "audit-too-large": "El evento tiene demasiadas compras para una auditoría.",
   "records-damaged": "Hay registros dañados, y podrían ocultar un cobro.",
-  "too-many-audits": `Hay otras auditorías en curso. ${RETRY}`,
-  "instances-unavailable": `Algunas instancias no respondieron. ${RETRY}`,
-  "checkout-unavailable": "El servicio de compras no responde.",
-  "inventory-unavailable": "El servicio de inventario no responde.",
-  "billing-unavailable": "El servicio de facturación no responde.",
-  "gateway-unavailable": "La pasarela de pago no responde.",
   "lock-cluster-unavailable": "Ningún miembro del clúster de bloqueo pudo responder.",
   // holds and payments
   "hold-not-found": "No hay una reserva con ese id.",
@@ -107,7 +73,6 @@ export const PROBLEMS = {
   "too-many-sessions": "El clúster alcanzó su límite de sesiones.",
   "too-many-names": "El clúster alcanzó su límite de bloqueos.",
   "too-many-waiters": `La cola del bloqueo está llena. ${RETRY}`,
-  "lock-wait-timeout": `El bloqueo no se concedió a tiempo. ${RETRY}`,
   "no-leader": "Hay una elección en curso, o falta la mayoría de los miembros.",
   "shutting-down": "El miembro se está deteniendo.",
   "membership-pending": "Un cambio de miembros aún no está confirmado.",

@@ -24,7 +24,6 @@ export default {
   "{0} sold, {1} on hold, {2} available, {3} oversold, of {4} seats":
     "{0} vendidos, {1} reservados, {2} libres, {3} vendidos de más, de {4} asientos",
   "The server has answered with the error {0}.": "El servidor respondió con el error {0}.",
-  "Fields: {0}.": "Campos: {0}.",
   "This link is used or too old.": "Este enlace ya se usó o caducó.",
   "This needs the presenter's token.": "Esto necesita el token del presentador.",
   "The shop has printed it at its start, or has read it from PRESENTER_TOKEN. Behind a tunnel or proxy, start the shop with --public-url. On Kubernetes, see helm status. Under Docker Compose:":
