@@ -29,22 +29,42 @@ export function onPress(button, action) {
   button.addEventListener("click", () => button.getAttribute("aria-disabled") === "true" || action());
 }
 
+/** Longer than the delay after which a held key begins to repeat. */
+const REPEAT_MS = 1000;
+
 /**
  * Lets a double click count as one click. Its second half would undo the first, or would press the control
  * that has appeared under the pointer. A button with `data-each-click` gets both.
+ *
+ * A button with `data-once` creates something with each press. So a whole series that begins on it counts as
+ * one press: also a triple click, or Enter pressed twice.
  */
 export function joinDoubleClicks() {
+  /** @type {Element | null} The control on which the current series has begun. */
+  let first = null;
+  let lastAt = 0;
+  addEventListener("input", () => (first = null), true);
   addEventListener(
     "click",
     (event) => {
-      const control = event.target instanceof Element && event.target.closest("a, button, summary, .check");
-      if (event.detail !== 2 || !control || control.hasAttribute("data-each-click")) return;
+      const { target, detail: clicks, timeStamp } = event;
+      const control = target instanceof Element ? target.closest("a, button, summary, .check") : null;
+      // The browser counts only the clicks of a pointer.
+      const isRepeat = clicks ? clicks > 1 : control === first && timeStamp - lastAt < REPEAT_MS;
+      lastAt = timeStamp;
+      if (!isRepeat) first = control;
+      const isSecondHalf = clicks === 2 && control && !control.hasAttribute("data-each-click");
+      if (!isSecondHalf && !(isRepeat && first?.hasAttribute("data-once"))) return;
       event.preventDefault();
       event.stopPropagation();
     },
     true,
   );
 }
+
+/** @param {number} rem so that larger text counts as a narrower window */
+export const isNarrowerThan = (rem) =>
+  innerWidth < rem * parseFloat(getComputedStyle(document.documentElement).fontSize);
 
 /**
  * Copies of what `fill` has put into each element. A browser that translates the page changes the originals.

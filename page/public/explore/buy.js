@@ -7,17 +7,18 @@ import { STATES, drawStock } from "../pictures/stock.js";
 import { money } from "../price.js";
 import { STRATEGIES } from "../strategy-list.js";
 import { fill, find, whileShown } from "../view.js";
-import { ifEnglish, t } from "../words.js";
+import { t } from "../words.js";
 import * as audit from "./audit.js";
 import { describeWrongStock, readEvent } from "./catalog.js";
 import { chosen, keepChoice, menu, refresh as refreshMenu } from "./events.js";
-import { onSubmit } from "./forms.js";
+import { onSubmit, readName } from "./forms.js";
 import { succeeded } from "./notice.js";
 import { Order, drawOutcome, hasTooFewSeats, isOpen, whyRefused } from "./order.js";
 
 /** @typedef {import("./order.js").Answer} Answer */
 
 const ORDERS_MAX = 20;
+const BUYER_BYTES_MAX = 128;
 const REFRESH_MS = 400;
 const TIMEOUT_MS = 3000;
 const DOUBLE_CLICK_MS = 500;
@@ -27,10 +28,14 @@ const STATUSES = {
   completed: ["good", t("bought")],
   rejected: ["bad", t("no ticket")],
   cancelled: ["unsure", t("bought, then cancelled")],
+  // The shop counts a purchase as rejected if it was cancelled before it got tickets.
+  stopped: ["unsure", t("cancelled")],
 };
 const form = /** @type {HTMLFormElement} */ (find("#buy"));
 /** The orders that this tab has sent, the oldest first. */
 let orders = Order.recall();
+/** @type {Order[]} These stay in sight, because they were unresolved when the event was chosen. */
+let carried = [];
 /** The next new order. The form shows its key before it is sent. */
 let draft = new Order();
 /** @type {Map<Answer, HTMLElement>} A row stays in place, because a replaced button loses clicks. */
@@ -48,7 +53,8 @@ export function start() {
   form.addEventListener("input", draw);
   menu.addEventListener("change", () => {
     find("#stock").hidden = true;
-    clear();
+    carried = orders.filter((order) => order.isUnresolved);
+    draw();
   });
   onSubmit("#buy", send);
   // All tabs of a browser share one stream, so it cannot have the stock of this tab's event.
@@ -62,12 +68,20 @@ export function clear() {
   draw();
 }
 
+const shownOrders = () => orders.filter((order) => order.eventId === chosen || carried.includes(order));
+
+/** The outcome is that of the very last order if it is in sight, or else of the event's last one. */
+const lastOrder = () =>
+  shownOrders()
+    .filter((order) => order === orders.at(-1) || order.eventId === chosen)
+    .at(-1);
+
 /** Continues with the order from before a reload, unless the address names another event. */
 function resume() {
-  const last = orders.at(-1);
-  if (!last || (chosen && chosen !== last.eventId)) return clear();
-  putInForm(last);
-  if (last.isUnknown) sendRequest(last);
+  carried = orders.filter((order) => order.isUnresolved);
+  const last = orders.filter(({ eventId }) => !chosen || eventId === chosen).at(-1);
+  if (last) putInForm(last);
+  if (last?.isUnknown) sendRequest(last);
   draw();
 }
 
@@ -87,7 +101,7 @@ const isInForm = ({ eventId, fields }) =>
  * until then, a new key or another buyer could charge twice.
  */
 function orderToSend() {
-  const last = orders.at(-1);
+  const last = lastOrder();
   return last && (last.isUnresolved || isInForm(last)) ? last : draft;
 }
 
@@ -96,7 +110,10 @@ function send({ another, copies = "1", ...fields }) {
   const order = another ? draft : orderToSend();
   if (order === draft) {
     if (!menu.value) return say(find("#event-notice"), t("Choose or create an event first."));
-    orders = [...orders, Object.assign(draft, { eventId: menu.value, fields })].slice(-ORDERS_MAX);
+    const buyer = readName(form.buyer, BUYER_BYTES_MAX);
+    if (!buyer) return;
+    Object.assign(draft, { eventId: menu.value, fields: { ...fields, buyer } });
+    orders = [...orders, draft].slice(-ORDERS_MAX);
     draft = new Order();
   }
   putInForm(order);
@@ -130,16 +147,17 @@ function scrollToOutcome() {
 /** Draws the orders, and stores them for a reload. */
 function draw() {
   Order.store(orders);
-  const last = orders.at(-1);
+  const shown = shownOrders();
+  const last = lastOrder();
   say(find("#key"), orderToSend().key);
   find("#buy-again").toggleAttribute("disabled", !last);
   fill(find("#ticket"), last ? [drawOutcome(last)] : []);
   const warning = t("Until this order has a result, “Buy” repeats it without your changes.");
   say(find("#repeated"), last?.isUnresolved && !isInForm(last) ? warning : (last?.explain() ?? ""));
   find("#no-answers").hidden = Boolean(last);
-  for (const order of orders) for (const answer of order.answers) drawRow(order, answer);
+  for (const order of shown) for (const answer of order.answers) drawRow(order, answer);
   for (const [answer, row] of rows) {
-    if (orders.some(({ answers }) => answers.includes(answer))) continue;
+    if (shown.some(({ answers }) => answers.includes(answer))) continue;
     row.remove();
     rows.delete(answer);
   }
@@ -154,12 +172,14 @@ function drawRow(order, answer) {
   const id =
     answer.body?.id ?? (isOpen(answer) && !order.mayHaveUnseenPurchase ? order.purchaseId : undefined);
   const status = id && (order.purchases[id]?.status ?? (answer.status === 201 ? "completed" : "pending"));
-  const rejected = hasTooFewSeats(answer) ? t("not enough seats") : ifEnglish(slug(answer));
-  const [look, state] = STATUSES[status] ?? [isOpen(answer) ? "unsure" : "bad", rejected];
+  const rejected = hasTooFewSeats(answer) ? t("not enough seats") : t("no ticket");
+  const isStopped = (order.purchases[id]?.reason ?? slug(answer)) === "purchase-cancelled";
+  const withoutRecord = isOpen(answer) ? ["unsure"] : ["bad", rejected];
+  const [look, state] = STATUSES[isStopped ? "stopped" : status] ?? withoutRecord;
   const isRepeated = status === "completed" && (answer.replayed || !answer.ok);
   const heading = [answer.status || t("no answer"), isRepeated ? t("the same purchase") : state];
   const canCancel = status === "completed" || status === "pending";
-  const canRetry = isOpen(answer) && order.isUnknown && order !== orders.at(-1);
+  const canRetry = isOpen(answer) && order.isUnknown && order !== lastOrder();
   row.dataset.look = look;
   fill(row, [
     make("b", { class: "status", title: slug(answer) }, heading.filter(Boolean).join(" · ")),
@@ -213,8 +233,8 @@ function describe(order, answer) {
  * take turns, so that a long list sends no more requests than a short one.
  */
 async function refresh() {
-  const last = orders.at(-1);
-  const all = orders.flatMap((order) => order.changeableIds.map((id) => ({ order, id })));
+  const last = lastOrder();
+  const all = shownOrders().flatMap((order) => order.changeableIds.map((id) => ({ order, id })));
   const earlier = all.filter(({ id }) => id !== last?.purchaseId);
   const turn = earlier[refreshes++ % earlier.length];
   const due = all.filter((it) => it === turn || !earlier.includes(it));

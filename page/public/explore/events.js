@@ -9,13 +9,15 @@ import { readPrice } from "../price.js";
 import { fill, find, whileShown } from "../view.js";
 import { t } from "../words.js";
 import { EXAMPLE, experimentOf, isListed, readEvent, timeOf, titleOf } from "./catalog.js";
-import { onSubmit } from "./forms.js";
+import { onSubmit, readName } from "./forms.js";
 import { sayWhy } from "./notice.js";
 
 /** @typedef {import("./catalog.js").Event} Event */
 
 const RETRY_MS = 2000;
+const NAME_BYTES_MAX = 200;
 export const menu = /** @type {HTMLSelectElement} */ (find("#events"));
+const nameField = /** @type {HTMLInputElement} */ (find("#create [name=name]"));
 const priceField = /** @type {HTMLInputElement} */ (find("[name=price]"));
 /** @type {Map<string, Event>} */
 const events = new Map();
@@ -102,7 +104,9 @@ async function readPage(after) {
 }
 
 /** @param {Record<string, string>} fields */
-async function create({ name, capacity, price, currency, max_per_buyer: limit, resell_cancelled: resells }) {
+async function create({ capacity, price, currency, max_per_buyer: limit, resell_cancelled: resells }) {
+  const name = readName(nameField, NAME_BYTES_MAX);
+  if (!name) return;
   const { minor, refusal = "" } = readPrice(price, currency);
   priceField.setCustomValidity(refusal);
   if (!priceField.reportValidity()) return;

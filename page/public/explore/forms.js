@@ -1,6 +1,7 @@
 // Reads forms, and says in the language of the page why a field is refused. The browser would say it in its
 // own language.
 
+import { cleanName } from "../buyer-name.js";
 import { find } from "../view.js";
 import { t } from "../words.js";
 
@@ -17,6 +18,20 @@ export function onSubmit(selector, action) {
     event.preventDefault();
     action(/** @type {Record<string, string>} */ (Object.fromEntries(new FormData(form, event.submitter))));
   });
+}
+
+/**
+ * Returns the name in a field without its invisible characters. If the shop would reject it, says why and
+ * returns "".
+ * @type {(field: HTMLInputElement, bytesMax: number) => string}
+ */
+export function readName(field, bytesMax) {
+  const name = cleanName(field.value);
+  if (name && new TextEncoder().encode(name).length <= bytesMax) return name;
+  field.setCustomValidity(name ? t("This name is too long. Shorten it.") : t("Write a name."));
+  refused.add(field);
+  field.reportValidity();
+  return "";
 }
 
 export function explainRefusals() {
@@ -53,7 +68,5 @@ function refusal({ type, min, max, validity }) {
       : t("Write a whole number of {0} or more.", min);
   }
   if (validity.valueMissing) return t("Fill in this field.");
-  return t(
-    validity.tooLong ? "This text is too long." : "An id has 1 to 64 characters: a to z, digits and dashes.",
-  );
+  return t("An id has 1 to 64 characters: a to z, digits and dashes.");
 }

@@ -9,7 +9,7 @@ import { money } from "../price.js";
 import { tabStorage } from "../storage.js";
 import { STRATEGIES } from "../strategy-list.js";
 import { judgeSeat } from "../verdicts.js";
-import { explain, ifEnglish, t } from "../words.js";
+import { explain, t } from "../words.js";
 
 /**
  * @typedef {{
@@ -205,7 +205,7 @@ function whyNoTicket({ reading, answers, waiting, purchaseId, isUnknown }) {
     ];
   }
   if (reading?.purchase.status === "rejected") {
-    return [t("No ticket"), t("No money was taken. Press “Buy” to see the reason.")];
+    return sentencesOf(explain(reading.purchase.reason ?? "purchase-refused"));
   }
   const answer = answers.find(decides) ?? (waiting ? undefined : answers.at(-1));
   if (!answer || purchaseId) return [t("Waiting for the shop…")];
@@ -214,9 +214,11 @@ function whyNoTicket({ reading, answers, waiting, purchaseId, isUnknown }) {
   }
   if (didNothing(answer)) return [t("No ticket"), t("The shop did not take the order, and charged nothing.")];
   if (hasTooFewSeats(answer)) return [t("Not enough seats"), whyRefused(answer), t("Order fewer tickets.")];
-  // The server's titles are English. Their translations are whole sentences.
-  return [ifEnglish(answer.body?.title) ?? whyRefused(answer)];
+  return sentencesOf(whyRefused(answer));
 }
+
+/** @param {string} text */
+const sentencesOf = (text) => text.split(/(?<=\.) /);
 
 /**
  * Draws a ticket like that of a phone.

@@ -55,6 +55,7 @@ Object.assign(SPANISH, {
   "The audit has no verdict.": "La auditoría no tiene veredicto.",
   "Buyers without a ticket or a refusal: {0}.": "Compradores sin boleto ni rechazo: {0}.",
   "The lock cluster has no quorum": "El clúster no tiene quórum",
+  "The shop restarted during this round.": "La tienda se reinició durante esta ronda.",
   "From an earlier round.": "De una ronda anterior.",
   "This strategy is not available.": "Esta estrategia no está disponible.",
   "Without a lock, the shop sold {0} tickets instead of {1}.":
@@ -102,6 +103,8 @@ Object.assign(SPANISH, {
   "no answer": "sin respuesta",
   "Isolate": "Aislar",
   "Reconnect": "Reconectar",
+  "The locks are unknown: only a leader with a majority can list them.":
+    "No se conocen los bloqueos: solo un líder con mayoría puede listarlos.",
   "No lock is held.": "No hay bloqueos.",
   "no holder yet": "aún sin dueño",
   "{0} waiting": "{0} en espera",
@@ -118,7 +121,6 @@ Object.assign(SPANISH, {
     "Banco lento: cada pago tarda un segundo más. Mientras tanto, los asientos siguen reservados.",
   "Slow lock cluster: each change of a lock takes 0.1 s longer.":
     "Clúster lento: cada cambio de un bloqueo tarda 0.1 s más.",
-  "Faults are turned off in this shop.": "Los fallos están desactivados en esta tienda.",
   "Active faults: {0}": "Fallos activos: {0}",
   "old leader": "líder anterior",
   "lone leader": "líder aislado",
@@ -220,6 +222,8 @@ Object.assign(SPANISH, {
   "sold out": "agotado",
   "pending": "pendientes",
   "charged": "cobradas",
+  "cancelled or other": "canceladas u otras",
+  "refunded": "reembolsadas",
   "extra charges": "cobros de más",
   "charged, no ticket": "cobradas sin boleto",
   "ticket, no charge": "boleto sin cobro",
@@ -237,6 +241,9 @@ Object.assign(SPANISH, {
   "There was nothing to check.": "No había nada que comprobar.",
   "No event has the id “{0}”.": "Ningún evento tiene el id «{0}».",
   "Earlier:": "Antes:",
+  "records agree": "registros coherentes",
+  "No verdict on the race: the shop has no result for this round.":
+    "Sin veredicto sobre la carrera: la tienda no tiene el resultado de esta ronda.",
   "No damage.": "Sin daños.",
   // an order and its ticket
   "Purchase key of this order (Idempotency-Key)": "Clave de compra de este pedido (Idempotency-Key)",
@@ -274,8 +281,7 @@ Object.assign(SPANISH, {
   "You asked for {0} seats, but only 1 was free.": "Pediste {0} asientos, pero solo quedaba 1.",
   "You asked for {0} seats, but only {1} were free.": "Pediste {0} asientos, pero solo quedaban {1}.",
   "Order fewer tickets.": "Pide menos boletos.",
-  "No money was taken. Press “Buy” to see the reason.":
-    "No se cobró nada. Pulsa «Comprar» para ver el motivo.",
+  "cancelled": "cancelada",
   "bought, then cancelled": "comprado y luego cancelado",
   "The shop answered “bought” when the money was reserved on the card. That reservation expired, so no money was taken.":
     "La tienda respondió «comprado» al reservar el dinero en la tarjeta. Esa reserva caducó, así que no se cobró nada.",
@@ -339,7 +345,8 @@ Object.assign(SPANISH, {
     "No se envió nada, porque había otra ronda en curso. Pulsa el botón otra vez.",
   "The last request was lost. Try again.": "La última petición se perdió. Inténtalo de nuevo.",
   "Fill in this field.": "Completa este campo.",
-  "This text is too long.": "Este texto es demasiado largo.",
+  "Write a name.": "Escribe un nombre.",
+  "This name is too long. Shorten it.": "Este nombre es demasiado largo. Acórtalo.",
   "Write a whole number from {0} to {1}.": "Escribe un número entero de {0} a {1}.",
   "Write a whole number of {0} or more.": "Escribe un número entero de {0} o más.",
   "An id has 1 to 64 characters: a to z, digits and dashes.":
@@ -359,6 +366,7 @@ Object.assign(SPANISH, {
   "Then member {0} was isolated.": "Luego se aisló el miembro {0}.",
   "{0} got a ticket after {1}.": "{0} compró en {1}.",
   "{0} had no ticket after {1}.": "{0} no tenía boleto tras {1}.",
+  "{0}’s result was unknown after {1}.": "No se conocía el resultado de {0} tras {1}.",
   "Audit: {0}.": "Auditoría: {0}.",
   // the view "Step by step", and a lab
   "Challenge": "Reto",
@@ -377,6 +385,8 @@ Object.assign(SPANISH, {
   "Lose the reply": "Perder la respuesta",
   "Vote at {0}": "Vota en {0}",
   "Press a “Step” button to begin.": "Pulsa un botón «Avanza» para empezar.",
+  "The last run was interrupted, so its result is unknown. Press a “Step” button to begin again.":
+    "El último intento se interrumpió, así que no se conoce su resultado. Pulsa un botón «Avanza» para empezar otra vez.",
   "Choose who takes the next step.": "Elige quién da el siguiente paso.",
   "Ana and Ben now both hold the seat.": "Ahora Ana y Ben tienen reservado el mismo asiento.",
   "Each click has saved a purchase.": "Cada clic guardó una compra.",
