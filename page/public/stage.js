@@ -12,12 +12,12 @@ import * as distance from "./explore/distance.js";
 import * as log from "./explore/log.js";
 import * as money from "./explore/money.js";
 import { dismiss, succeeded } from "./explore/notice.js";
-import { play } from "./explore/rounds.js";
+import { lookOfRound, play, readAudit } from "./explore/rounds.js";
 import * as steps from "./explore/steps.js";
 import { LOCK_ALONE, forSeats, halfOf } from "./strategies.js";
 import { offerTour } from "./talk/race.js";
 import * as timeline from "./timeline.js";
-import { lookOf, sideBySide, stockAddsUp } from "./verdicts.js";
+import { sideBySide, stockAddsUp } from "./verdicts.js";
 import { fill } from "./view.js";
 import { t } from "./words.js";
 
@@ -50,7 +50,7 @@ async function readRounds() {
   const { ok, body } = await ask("GET", "/v1/rounds");
   if (!ok) return;
   // After a restart, the front door does not know its old rounds. A round that was interrupted has no result.
-  for (const { id } of running) if (!body.rounds.some((round) => round.id === id)) rounds.delete(id);
+  for (const { id } of running) if (rounds.has(id) && !body.rounds.some((round) => round.id === id)) remember({ ...rounds.get(id), status: "failed", wasInterrupted: true });
   body.rounds.forEach(remember);
   // Without a result, the visitor needs the button that sends the buyers.
   if (location.hash === "#race" && !aboutSeats().length) location.replace("#seats");
@@ -67,7 +67,18 @@ function receiveRound(round) {
 
 /** Messages and answers arrive in any order, so a finished round stays finished. */
 function remember(round) {
-  if (!rounds.has(round.id) || isRunning(rounds.get(round.id))) rounds.set(round.id, round);
+  if (rounds.has(round.id) && !isRunning(rounds.get(round.id))) return;
+  rounds.set(round.id, round);
+  if (round.status === "failed") addAudit(round);
+}
+
+/** The stream may have missed sales of a round without a result. Only the records have them all. */
+async function addAudit(round) {
+  const isKept = () => rounds.get(round.id) === round;
+  const audit = await readAudit(round, isKept);
+  if (!audit || !isKept()) return;
+  rounds.set(round.id, { ...round, audit });
+  showRounds();
 }
 
 function showRounds() {
@@ -127,12 +138,14 @@ function showNextStep() {
 
 function showScores() {
   money.show(onStage(rounds.values()));
-  const rows = aboutSeats().filter(({ status }) => status !== "skipped").reverse().map(({ request, event_id: event, status, result }) => {
+  const rows = aboutSeats().filter(({ status }) => status !== "skipped").reverse().map((round) => {
+    const { request, event_id: event, status, result } = round;
     const { strategy, buyers, capacity } = request;
-    const numbers = result ? [result.sold, result.oversold] : [t(status), ""];
+    const counts = result ?? round.audit;
+    const numbers = counts ? [counts.sold, counts.oversold] : [t(status), ""];
     const audit = make("a", { href: `/explore?event=${event}#audit` }, t(result?.verdict ?? "Audit"));
     const cells = [buyers, capacity, ...numbers, audit].map((value) => make("td", {}, value));
-    return make("tr", { "data-look": lookOf(result) }, make("th", { scope: "row" }, strategy), ...cells);
+    return make("tr", { "data-look": lookOfRound(round) }, make("th", { scope: "row" }, strategy), ...cells);
   });
   fill(byId("score-rows"), rows);
   byId("no-score").hidden = rows.length > 0;

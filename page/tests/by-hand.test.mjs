@@ -296,6 +296,8 @@ test("buying by hand, the locks and the audit", (t) =>
       await shows(page, "#views [href='#lab'], #stock-available, #older-events", ["Lab", 1]);
       assert.deepEqual([page.url(), await key()], [`${shop.url}/explore?event=newer-1#sale`, before]);
       await shop.call("DELETE", "/v1/stage");
+      // The page has now dropped its orders too, so the next visit does not return to their event.
+      await shows(page, "#views [href='#lab']", []);
     });
 
     await t.test(
@@ -317,9 +319,120 @@ test("buying by hand, the locks and the audit", (t) =>
         await openTab(page, "Audit");
         await shows(page, "#audit-age", /^mine,/);
         await page.reload();
-        await shows(page, "#audit-age", /^newer/);
+        await shows(page, "#audited b:first-child", /\|newer/);
       },
     );
+
+    await t.test("Audit finds an experiment behind 100 events, and reads those pages only once", async () => {
+      const pages = [];
+      await page.route("**/v1/events?after=*", (route) => {
+        pages.push(route.request().url());
+        return route.continue();
+      });
+      await page.goto("/explore?event=mine#audit");
+      for (const name of ["first", "second"]) {
+        await shows(
+          page,
+          "#audited b:first-child",
+          /\(no seat lock\)\|Many buyers \(seat lock alone\)\|mine/,
+        );
+        await shows(page, "#audited small", /^(\d+:\d\d[^|]*\|?){3,}$/);
+        assert.equal(pages.length, 1, `the ${name} reading`);
+        await press(page, "Run the audit");
+      }
+      await page.unroute("**/v1/events?after=*");
+    });
+
+    /** Opens a new event with 9 seats. */
+    async function openInBuy(id, rules, language = "en") {
+      const price = { amount_minor: 4900, currency: "EUR" };
+      await shop.call("POST", "/v1/events", { id, name: id, capacity: 9, price, ...rules });
+      await page.goto(`/explore?lang=${language}&event=${id}#sale`);
+      await shows(page, "#stock-available", 9);
+    }
+
+    await t.test("an order waits at its event, and Audit shows its refund", async () => {
+      await openInBuy("encore");
+      await press(page, "Buy");
+      await page.click("#buy-again");
+      await shows(page, "#answers .status", /^20. · bought\|20. · bought$/);
+      await page.selectOption("#events", "newer-99");
+      await shows(page, "#answers li, #ticket h3, .ticket", []);
+      await page.selectOption("#events", "encore");
+      await shows(page, "#answers button, .ticket [translate=no]", ["Ana", "Cancel", "Cancel"]);
+      await shop.audit("encore");
+      await button(page, "Cancel").first().click();
+      await shows(page, "#ticket h3", "Your purchase was cancelled.");
+      await openTab(page, "Audit");
+      await shows(
+        page,
+        "#audit-figures div",
+        /completed1\|.*cancelled or other1\|pending0\|charged2\|refunded1/,
+      );
+      await shows(
+        page,
+        "#audited [aria-pressed=true] .finding",
+        /Sold: 2\. This event still counts cancelled/,
+      );
+      await fits("refunded");
+    });
+
+    await t.test("a purchase that is cancelled in progress is called cancelled", async () => {
+      await openInBuy("aria");
+      await shop.call("PUT", "/v1/faults/gateway.before-charge", { effect: "error=503" });
+      await press(page, "Send 3 at once");
+      await button(page, "Cancel").first().click();
+      await shop.call("DELETE", "/v1/faults/gateway.before-charge");
+      await shows(page, "#ticket :is(h3, p)", ["Your purchase was cancelled.", "Nothing was charged."]);
+      await shows(page, "#answers .status", /· cancelled/);
+    });
+
+    await t.test("a series of presses creates one order or one event", async () => {
+      await openInBuy("fugue");
+      await press(page, "Buy");
+      await shows(page, "#stock-sold", 1);
+      const countOrders = () => page.evaluate(() => JSON.parse(sessionStorage.getItem("orders")).length);
+      const before = await countOrders();
+      // Enter also clicks without a count. In one task, no stall can come between the two.
+      await page.locator("#buy-again").evaluate((again) => [again.click(), again.click()]);
+      await page.click("#buy-again", { clickCount: 3 });
+      assert.equal(await countOrders(), before + 2);
+
+      await page.click("#create-box summary");
+      const count = await page.evaluate(() => {
+        let submits = 0;
+        addEventListener("submit", () => submits++, true);
+        const create = document.querySelector("#create button");
+        create.click();
+        create.click();
+        return submits;
+      });
+      assert.equal(count, 1);
+    });
+
+    for (const [language, buy, empty, long, limit] of [
+      ["es", "Comprar", "Escribe un nombre.", /demasiado largo/, "El límite es de 1 boleto por comprador."],
+      ["en", "Buy", "Write a name.", /too long/, "The limit is 1 ticket per buyer."],
+    ]) {
+      await t.test(`a name is cleaned, and a rejection has its own sentence: ${language}`, async () => {
+        await openInBuy(`solo-${language}`, { max_per_buyer: 1 }, language);
+        async function refusalOf(name, text) {
+          await field(name).fill(text);
+          await page.keyboard.press("Enter");
+          return field(name).evaluate((input) => input.validationMessage);
+        }
+        assert.equal(await refusalOf("buyer", "\u200b "), empty);
+        assert.match(await refusalOf("buyer", "票".repeat(43)), long);
+        await field("buyer").fill(" Ana\tMaría\u200b");
+        await press(page, buy);
+        await shows(page, ".ticket [translate=no]", "Ana María");
+        await page.click("#buy-again");
+        await shows(page, "#ticket h3, #answers li:first-child p", [limit, limit]);
+        await page.click("#create-box summary");
+        assert.equal(await refusalOf("name", " "), empty);
+        assert.match(await refusalOf("name", "票".repeat(67)), long);
+      });
+    }
 
     await t.test("every currency is shown and read with the decimal places of ISO 4217", async () => {
       for (const [currency, shown] of [

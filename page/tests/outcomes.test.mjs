@@ -307,8 +307,8 @@ test("the outcomes in Explore", (t) =>
         page,
         "same-name",
         "#events",
-        /^twin · 3 seats · [\d:]+02\s.M(twin · 3 seats · [\d:]+01\s.M · twin-[23]){2}$/,
-        /^twin · 3 asientos · [\d:]+02(twin · 3 asientos · [\d:]+01 · twin-[23]){2}$/,
+        /^twin · 3 seats · [\d/]+, [\d:]+02\s.M(twin · 3 seats · [\d/]+, [\d:]+01\s.M · twin-[23]){2}$/,
+        /^twin · 3 asientos · [\d/]+, [\d:]+02(twin · 3 asientos · [\d/]+, [\d:]+01 · twin-[23]){2}$/,
       );
     });
 

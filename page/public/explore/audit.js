@@ -2,16 +2,13 @@
 // event. For one of them, it shows the figures and each promise. A promise opens to show the evidence.
 
 import { ask } from "../api.js";
-import { figure, look, make, say } from "../dom.js";
+import { look, make, say } from "../dom.js";
 import { on } from "../live.js";
-import { icon, picture, text } from "../pictures/draw.js";
 import { fill, find, whileShown } from "../view.js";
-import { LANGUAGE, ifEnglish, t } from "../words.js";
+import { LANGUAGE, t } from "../words.js";
 import {
   EXAMPLE,
-  describeWrongStock,
-  experimentOf,
-  isListed,
+  isOfUser,
   isOneOfSeveral,
   lastExperiments,
   readEvent,
@@ -21,41 +18,22 @@ import {
 } from "./catalog.js";
 import { chosen, menu } from "./events.js";
 import { onSubmit } from "./forms.js";
+import { readHistory } from "./history.js";
 import { dismiss, sayWhy, succeeded } from "./notice.js";
-import { describe, lookOfRound } from "./rounds.js";
+import { colourOf, drawFigures, drawPromises, judge } from "./report.js";
+import { isComplete } from "./rounds.js";
 
 /**
  * @typedef {import("./catalog.js").Event} Event
  * @typedef {{ id: string, event?: Event, time: string, isEarlier?: boolean }} Subject
  * @typedef {import("./rounds.js").Round} Round
- * @typedef {{ verdict: string, finding: string }} Judgement
- * @typedef {{ title: string, report: Record<string, any>, readAt: string, isOld?: boolean }} Reading
+ * @typedef {import("./report.js").Judgement} Judgement
+ * @typedef {{ title: string, report: import("./report.js").Report, readAt: string, isOld?: boolean }} Reading
  * @typedef {Subject & Judgement & Reading} Audit
  */
 
 const REFRESH_MS = 1000;
 const TIMEOUT_MS = 3000;
-const PROMISES = {
-  I1: "The seats add up",
-  I2: "No more tickets than seats",
-  I3: "Each purchase is charged once",
-  I4: "One purchase and one charge per key",
-  I5: "No refund is too high",
-  I6: "Nothing stays unfinished",
-  I7: "Each hold ends once",
-  I8: "Fencing tokens never decrease",
-  I9: "No server errors except “busy”",
-  I10: "No free seat is refused",
-  I11: "The records of all services agree about each purchase",
-};
-/** @type {Record<string, string>} For a page in another language than the audit's sentences. */
-const SUMMARIES = {
-  pass: "The records show that it was kept.",
-  fail: "The records show that it was broken.",
-  unknown: "Records are missing, or purchases are in progress.",
-};
-/** The audit's detail if I8 passes only because there was nothing to check. */
-const NO_TOKENS = "no write had a fencing token";
 const field = /** @type {HTMLInputElement} */ (find("#audit-form input"));
 /** @type {{ audits?: Audit[], mustRepeat?: boolean }} The newest reading, which is on the screen. */
 let newest = {};
@@ -85,6 +63,9 @@ export function start() {
   });
   on("round", () => {
     newest.mustRepeat ||= !opened;
+  });
+  on("open", () => {
+    newest.mustRepeat ||= Boolean(find("#report").hidden);
   });
   whileShown(find("#audit"), REFRESH_MS, async () =>
     newest.mustRepeat ? read() : Promise.all(newest.audits?.map(checkAge) ?? []),
@@ -125,8 +106,8 @@ async function read() {
   const reading = newest;
   const rounds = await readRounds();
   const isRunning = rounds.some(({ status }) => status === "running");
-  const list = await ask("GET", "/v1/events");
-  const events = list.body?.events ?? [];
+  const list = await readHistory();
+  const { events } = list;
   // Half a round could pass, so an experiment gets no verdict before its end.
   const subjects = await findSubjects(events, rounds, isRunning);
   const answers = await Promise.all(
@@ -134,7 +115,7 @@ async function read() {
   );
   if (reading !== newest) return;
 
-  const failure = answers.find(({ ok, status }) => !ok && status !== 404);
+  const failure = answers.find(({ ok, status }) => !ok && status !== 404 && status !== 400);
   if (failure) return showState(failure);
   // A mistyped id is reported only while it is the user's question.
   if (answers.some(({ ok }, at) => !ok && subjects[at].id === opened)) {
@@ -153,13 +134,16 @@ async function read() {
     const round = rounds.find((it) => it.event_id === id);
     return { ...subjects[at], ...judge(body, round), title, report: body, readAt };
   });
-  reading.mustRepeat ||= isRunning || !audits.length || audits.some(({ report }) => report.purchases.pending);
+  const isFinal = !isRunning && list.ok && audits.length && audits.every(({ report }) => isComplete(report));
+  reading.mustRepeat ||= !isFinal;
   if (!audits.length) {
     const why = isRunning
       ? "The buyers are still buying. The audit follows…"
       : "Nothing was sold yet. Send the buyers, or buy a ticket.";
     return showState(list.ok ? { words: t(why) } : list);
   }
+  // The experiments are missing from this list.
+  if (!list.ok) succeeded(list);
   reading.audits = audits;
   const wasHidden = find("#report").hidden;
   showState({ words: "" });
@@ -170,14 +154,14 @@ async function read() {
 /** @type {(events: Event[], rounds: Round[], isRunning: boolean) => Promise<Subject[]>} */
 async function findSubjects(events, rounds, isRunning) {
   /** @type {(event: Event) => Subject} */
-  const subjectOf = (event) => ({ id: event.id, event, time: experimentOf(event) ? timeOf(event) : "" });
+  const subjectOf = (event) => ({ id: event.id, event, time: timeOf(event) });
   if (isRunning && !opened) return [];
   const sides = (isRunning ? [] : lastExperiments(events, rounds)).flatMap((experiment, at) =>
     experiment.flatMap((event) =>
       auditedIds(event, rounds).map((id) => ({ ...subjectOf(event), id, isEarlier: at > 0 })),
     ),
   );
-  const id = own || events.find((event) => isListed(event) && !experimentOf(event))?.id;
+  const id = own || events.find(isOfUser)?.id;
   if (!id || sides.some((side) => side.id === id)) return sides;
   const { ok, body } = await readEvent(id, TIMEOUT_MS);
   if (ok && body === EXAMPLE) return sides;
@@ -225,15 +209,9 @@ function draw() {
     find("#audit-age"),
     isOld ? t("The sale has changed since this audit. Run it again.") : t("{0}, read at {1}.", title, readAt),
   );
-  fill(find("#audit-figures"), figuresOf(report));
-  fill(
-    find("#promises"),
-    Object.entries(PROMISES).map(([id, promise]) => drawPromise(id, promise, open)),
-  );
+  fill(find("#audit-figures"), drawFigures(report));
+  fill(find("#promises"), drawPromises(report, isOld));
 }
-
-/** @type {(verdict: string, isOld?: boolean) => string} */
-const colourOf = (verdict, isOld) => look(isOld && verdict === "pass" ? "" : verdict);
 
 /** @type {(audit: Audit, isOpen: boolean) => HTMLElement} */
 function drawVerdict({ id, title, time, verdict, finding, isOld }, isOpen) {
@@ -251,84 +229,4 @@ function drawVerdict({ id, title, time, verdict, finding, isOld }, isOpen) {
     find("#audited [aria-pressed=true]").focus();
   });
   return button;
-}
-
-/**
- * The records also agree if every buyer got an error. Only the round's judge has seen the responses, so its
- * verdict replaces a pass. Damage from repeated requests has its own entry.
- * @type {(report: Record<string, any>, round?: Round) => Judgement}
- */
-function judge(report, round) {
-  const isOverruled = ["unsure", "bad"].includes(lookOfRound(round)) && !round?.result?.storm?.double_charged;
-  return round && isOverruled && report.verdict === "pass"
-    ? { verdict: round.result?.verdict ?? "unknown", finding: describe(round, "", "") }
-    : { verdict: report.verdict, finding: findingOf(report) };
-}
-
-/** @type {(report: Record<string, any>) => string} */
-function findingOf(report) {
-  const { verdict, sold, capacity, oversold, double_charged: extra } = report;
-  if (verdict === "unknown") return t(SUMMARIES.unknown);
-  const damage = [
-    oversold ? t("Oversold: {0}.", oversold) : describeWrongStock(report),
-    extra && t("Extra charges: {0}.", extra),
-  ]
-    .filter(Boolean)
-    .join(" ");
-  const otherwise = verdict === "pass" ? t("No damage.") : t("The audit has found a broken promise.");
-  return `${t("Seats: {0}. Sold: {1}.", capacity, sold)} ${damage || otherwise}`;
-}
-
-/** @type {(id: string, promise: string, audit: Audit) => HTMLElement} */
-function drawPromise(id, promise, { report, isOld }) {
-  const { verdict: reported = "", detail = "" } = report.invariants[id] ?? {};
-  const hasNoTokens = detail === NO_TOKENS;
-  const verdict = hasNoTokens ? "" : reported;
-  const whySkipped = hasNoTokens
-    ? t("There was nothing to check.")
-    : t("Checked only in rounds, by the buyers.");
-  // If I3 holds, each extra charge has its own purchase.
-  const hasSecondPurchases = id === "I3" && verdict === "pass" && report.double_charged > 0;
-  let title = t(promise);
-  if (hasSecondPurchases) title = t("{0}, but double clicks created second purchases", title);
-  if (hasNoTokens) title = t("{0}: no write had a token", title);
-  const mark =
-    verdict === "pass" || verdict === "fail"
-      ? icon(verdict === "pass" ? "yes" : "no", 0, 0)
-      : text(0, 8, "bold middle", verdict ? "?" : "–");
-  return make(
-    "details",
-    { "data-look": colourOf(verdict, isOld), "open": verdict === "fail" },
-    make(
-      "summary",
-      {},
-      picture(t(verdict || "skipped"), [mark], [-14, -14, 28, 28]),
-      make("small", {}, id),
-      title,
-    ),
-    make("p", {}, verdict ? (ifEnglish(detail) ?? t(SUMMARIES[verdict])) : whySkipped),
-    verdict && !ifEnglish(detail)
-      ? make("p", {}, t("The numbers, in English: "), make("q", { lang: "en" }, detail))
-      : null,
-  );
-}
-
-/** @type {(report: Record<string, any>) => HTMLElement[]} */
-function figuresOf({ purchases, ...report }) {
-  /** @type {(term: string, count: number) => HTMLElement} */
-  const harm = (term, count) => figure(term, count, { "data-look": count > 0 && "bad" });
-  return [
-    figure(t("sold, of seats"), `${report.sold} / ${report.capacity}`),
-    harm(t("oversold"), report.oversold),
-    harm(t("undersold"), report.undersold),
-    figure(t("completed"), purchases.completed),
-    figure(t("declined"), purchases.declined),
-    figure(t("sold out"), purchases.sold_out),
-    figure(t("pending"), purchases.pending),
-    figure(t("charged"), report.charged),
-    harm(t("extra charges"), report.double_charged),
-    harm(t("charged, no ticket"), report.charged_without_ticket),
-    harm(t("ticket, no charge"), report.ticket_without_charge),
-    figure(t("stale tokens refused"), report.stale_tokens_rejected),
-  ];
 }

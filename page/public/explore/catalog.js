@@ -60,7 +60,17 @@ export function experimentOf({ id, name }) {
 export const isListed = ({ id }) => !/^(storm|probe)-/.test(id);
 
 /** @param {Event} event */
-export const timeOf = (event) => new Date(event.created_at).toLocaleTimeString(LANGUAGE);
+export const isOfUser = (event) => isListed(event) && !experimentOf(event);
+
+/** @type {(eventId: string) => boolean} The front door, a lab or the load test may have run that round. */
+export const isOfRound = (eventId) => /^round\d+-/.test(eventId);
+
+/** @param {Event} event Its date is left out if it was created today. */
+export function timeOf(event) {
+  const created = new Date(event.created_at);
+  const isToday = created.toDateString() === new Date().toDateString();
+  return created.toLocaleString(LANGUAGE, { dateStyle: isToday ? undefined : "short", timeStyle: "medium" });
+}
 
 /** @type {() => Promise<Round[]>} The newest first. The front door forgets them when it restarts. */
 export const readRounds = async () => (await ask("GET", "/v1/rounds")).body?.rounds ?? [];
@@ -108,7 +118,7 @@ export function describeWrongStock({ capacity, available, held, sold }) {
 }
 
 /** @type {(event: Event) => string} A load test's sale can have the events "round0-…", "round1-…" and so on. */
-const saleOf = (event) => (experimentOf(event) ? event.id.replace(/^round\d+-/, "round0-") : event.id);
+export const saleOf = (event) => (experimentOf(event) ? event.id.replace(/^round\d+-/, "round0-") : event.id);
 
 /** @type {(event: Event, all: Event[]) => boolean} */
 export const isOneOfSeveral = (event, all) =>
@@ -145,7 +155,7 @@ export function lastExperiments(newestFirst, rounds) {
     return [round.request.clicks, isPaired].join();
   }
   const sales = worstOfEachSale(
-    newestFirst.filter((it) => experimentOf(it) && (it.sold || it.held || roundOf(it))),
+    newestFirst.filter((it) => experimentOf(it) && (it.sold || it.held || isOfRound(it.id))),
   );
   // A sale without a race would pass, and hide the damage that "Seats" still shows.
   const races = sales.filter((event) => !experimentOf(event)?.hasNoRace);

@@ -40,7 +40,7 @@ class Side {
     this.showCards = easel(find(".easel", this.card), HALF.height, (size) => {
       const { round, statements } = this;
       const eventId = round?.event_id;
-      const doubleCharged = round?.result?.double_charged;
+      const doubleCharged = (round?.result ?? round?.audit)?.double_charged;
       return drawCards({
         title: t(TITLES[round?.request.charge_strategy ?? this.strategy]),
         eventId,
@@ -78,7 +78,8 @@ class Side {
     // A guest sees the round's result, and a question mark on each card.
     if (status === 401) this.isRead = true;
     if (!ok) return;
-    this.isRead = round.status !== "running";
+    // Recovery can still charge the purchases of a failed round.
+    this.isRead = Boolean(round.result ?? round.audit);
     this.statements = body.statements;
     this.showCards();
   }
@@ -97,22 +98,24 @@ export function isDoubleClick({ request }) {
 /** @param {Round[]} rounds the oldest first */
 export function show(rounds) {
   const shown = sideBySide(rounds.filter(isDoubleClick), (request) => halfOf(testedIn(request)));
+  // The menu labels what is on the screen, also after a reload or if another tab has started it.
+  const isNew = sides.some((side, at) => shown[at] && shown[at].id !== side.round?.id);
+  const strategy = (shown[1]?.request ?? shown[0]?.request.then)?.charge_strategy;
   sides.forEach((side, at) => side.show(shown[at]));
+  if (isNew && strategy && halfOf(strategy)) choose(strategy);
 }
 
-function followMenu() {
+/** @param {string} strategy */
+function choose(strategy) {
   const [, protectedSide] = sides;
-  protectedSide.strategy = menu.value;
+  menu.value = protectedSide.strategy = strategy;
   protectedSide.showCards();
 }
 
-export function clear() {
-  menu.value = LOCK_ALONE;
-  followMenu();
-}
+export const clear = () => choose(LOCK_ALONE);
 
 export function start() {
-  menu.addEventListener("change", followMenu);
+  menu.addEventListener("change", () => choose(menu.value));
   const button = find("#double-click");
   onPress(button, async () => {
     enable(button, false);

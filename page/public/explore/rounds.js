@@ -26,10 +26,13 @@ import { succeeded } from "./notice.js";
  *   storm?: { double_charged: number },
  * }} [result]
  * @property {string} [detail]
+ * @property {boolean} [wasInterrupted] the front door has forgotten it while it ran
+ * @property {import("../verdicts.js").Result} [audit] what the records say about a round without a result
  * @property {string} [next] the second round that `request.then` has started
  */
 
 const POLL_MS = 300;
+const AUDIT_POLL_MS = 1000;
 /** @type {Record<string, string>} */
 const PHASES = {
   preparing: "Creating the event…",
@@ -67,12 +70,34 @@ export async function play(request) {
   return answer;
 }
 
+/** @type {(audit: Record<string, any>) => boolean} The numbers of a "fail" may still grow. */
+export const isComplete = ({ purchases, invariants }) =>
+  !purchases.pending && Object.values(invariants).every(({ verdict }) => verdict !== "unknown");
+
 /**
- * Returns the colour of a round. One that has ended without a result is unknown.
+ * Waits for the complete audit of a round that has ended without a result.
+ * @param {Round} round
+ * @param {() => boolean} isWanted
+ * @returns {Promise<Round["audit"]>}
+ */
+export async function readAudit({ event_id: eventId }, isWanted) {
+  for (; isWanted(); await sleep(AUDIT_POLL_MS)) {
+    const { ok, status, body } = await ask("GET", `/v1/audit/${eventId}`);
+    if (ok && isComplete(body)) return body;
+    // The round had not created its event yet.
+    if (status === 404) break;
+  }
+  return undefined;
+}
+
+/**
+ * Returns the colour of a round. One that has ended without a result is unknown, unless it has left damage.
  * @param {Round} [round]
  */
-export const lookOfRound = (round) =>
-  !round || round.status === "running" ? "" : lookOf(round.result) || "unsure";
+export function lookOfRound(round) {
+  if (!round || round.status === "running") return "";
+  return lookOf(round.result) || (lookOf(round.audit) === "bad" ? "bad" : "unsure");
+}
 
 /**
  * Says why a result is unknown, if there is evidence: the round's buyers got no lock, and the cluster has no
@@ -94,6 +119,7 @@ export const whyUnknown = (round) =>
 export function describe(round, kept, broken) {
   const { status, request, progress, result, detail } = round;
   if (status === "running") return t(PHASES[progress.phase], progress.answered, progress.expected);
+  if (round.wasInterrupted) return t("The shop restarted during this round.");
   if (!result) {
     return (
       ifEnglish(detail) ??
