@@ -71,6 +71,7 @@ export function show() {
   const [look, words] = describeMajority(now);
   // Without a majority, the list of locks cannot be read and is out of date.
   byId("locks").hidden = look !== "good";
+  byId("locks-unknown").hidden = look === "good";
   chip("leader", look, look === "good" ? t("member {0} leads in term {1}", leader, term) : words);
   const isWell = look === "good" && up > 0 && up === all.length && services.every(({ instances }) => instances.length > 0);
   chip("instances", isWell ? "good" : "unsure", t("{0} of {1} instances ready", up, all.length));

@@ -60,7 +60,7 @@ export async function refresh() {
 }
 
 /** Returns the switches that are on. */
-export const switchedOn = () => [...document.querySelectorAll("#switches :checked")];
+const switchedOn = () => [...document.querySelectorAll("#switches :checked")];
 
 /** Sets a fault at a point until the page is closed, or removes it if there is no rule. Returns whether that worked. */
 export async function set(point, rule) {

@@ -52,12 +52,14 @@ test("Explore", (t) =>
     });
 
     await t.test("active faults have a mark in every view, until they end", async () => {
+      // Another browser, which has already read that there is no fault.
+      const spanish = await visit("/explore?lang=es#sale");
+      await isLive(spanish);
       for (const box of await page.locator("#switches input").all()) await box.check();
       await openTab(page, "Close");
       const all = "Active faults: Slow purchases, Lost replies, Slow bank, Slow lock cluster";
       await shows(page, "#active-faults", all);
       await checkLayout(page, "active-faults");
-      const spanish = await visit("/explore?lang=es#sale");
       await shows(spanish, "#active-faults", /^Fallos activos: Compras lentas, Respuestas perdidas,/);
       await checkLayout(spanish, "active-faults-es");
       await spanish.close();
@@ -87,6 +89,7 @@ test("Explore", (t) =>
           .evaluateAll((all) => all.map(({ value }) => `#nodes [value="${value}"]`));
         for (const follower of followers) await page.click(follower);
         await shows(page, "#chip-leader.bad", "no majority: 1 of 3");
+        await shows(page, "#locks-unknown", /^The locks are unknown/);
         await checkLayout(page, "cluster");
         const readCauses = () =>
           page.evaluate(async () => {
@@ -109,6 +112,7 @@ test("Explore", (t) =>
           "Buyers without a ticket or a refusal: 10.",
         ]);
         await checkLayout(page, "unknown-audit");
+        const unknown = `#audited [value="${await shop.newestEvent()}"]`;
         await openTab(page, "Money");
         const clicks = { capacity: 32, buyers: 16, clicks: 2, retry_storm: false, probe: false };
         await shop.call("POST", "/v1/rounds", { strategy: "raft", charge_strategy: "raft", ...clicks });
@@ -117,6 +121,7 @@ test("Explore", (t) =>
         const spanish = await visit("/explore?lang=es");
         await shows(spanish, ".lane [data-look=unsure] .finding", "El clúster no tiene quórum");
         await checkLayout(spanish, "unknown-es");
+        assert.equal(await spanish.inputValue("#money select"), "raft", "the menu names the result below it");
         await spanish.close();
 
         await openTab(page, "Locks");
@@ -127,6 +132,10 @@ test("Explore", (t) =>
         await shows(page, ".lane[aria-label=raft] [data-look=unsure] .finding", "The result is unknown");
         await press(page, "Clear");
         await page.locator("footer").waitFor({ state: "hidden" });
+
+        // Without its round, nothing says that the buyers got errors.
+        await openTab(page, "Audit");
+        await shows(page, `${unknown} .verdict[data-look=plain]`, "records agree");
       },
     );
 
@@ -192,6 +201,41 @@ test("Explore", (t) =>
       },
     );
 
+    await t.test("after a restart, an interrupted round shows the records", async () => {
+      const rounds = [
+        { view: "Seats", capacity: 10, buyers: 5 },
+        { view: "Money", capacity: 32, buyers: 16, clicks: 2 },
+      ];
+      for (const { view, ...size } of rounds.slice(0, process.env.THOROUGH ? 2 : 1)) {
+        await openTab(page, view);
+        // The round cannot end while the bank fails.
+        await shop.call("PUT", "/v1/faults/gateway.before-charge", { effect: "error=503" });
+        const round = {
+          strategy: "raft",
+          charge_strategy: "raft",
+          retry_storm: false,
+          probe: false,
+          ...size,
+        };
+        const { event_id: eventId } = await shop.call("POST", "/v1/rounds", round);
+        await shows(page, ".in-progress .status", /requests have an answer/);
+        await eventually(async () => assert((await shop.get(`/v1/events/${eventId}`)).held));
+        shop.program.kill("SIGKILL");
+        await shop.ended;
+        await shop.run();
+        await shows(page, ".status", /The shop restarted during this round/);
+        const audit = await shop.audit(eventId);
+        await shows(page, "[data-look=unsure] :is(.finding, .count)", [
+          "The result is unknown",
+          view === "Seats" ? audit.sold : "?",
+        ]);
+        if (view === "Money") await shows(page, ".side .charge", Array(audit.charged).fill("€49.00"));
+      }
+      await openTab(page, "Locks");
+      await isLive(page);
+      await page.goto("/explore#cluster");
+    });
+
     await t.test("a closed page leaves no request waiting and no fault set", async () => {
       await shop.call("PUT", "/v1/faults/billing.after-capture", { effect: "delay=1ms" });
       await page.locator("#nodes li:not(.leader) button").first().click();
@@ -213,9 +257,11 @@ test("Explore", (t) =>
 
       // The page of another device does not keep them, and a fault that was set from a shell stays.
       const visitor = await visit("/explore#steps");
+      await shows(visitor, ".doing.running", "waits for the lock…");
       await page.close();
       await isArmed(["billing.after-capture"]);
-      await shows(visitor, "#result", "Press a “Step” button to begin.");
+      await shows(visitor, "#result", /^The last run was interrupted, so its result is unknown/);
+      await shows(visitor, ".charges", ["Ana’s card:?", "Ben’s card:?"]);
       const { purchases, sold, verdict } = await shop.audit(eventId);
       assert.deepEqual([purchases.pending, sold, verdict], [0, 1, "pass"]);
       await eventually(async () => assert.deepEqual((await shop.get("/v1/locks")).locks, []));

@@ -129,8 +129,14 @@ test("the log", (t) =>
       },
     );
 
-    await t.test("Clear reconnects the nodes, and removes the story", async () => {
+    await t.test("a purchase without a response is not said to have failed", async () => {
       await openTab(page, "Raft log");
+      await page.route("**/v1/purchases", (route) => route.abort(), { times: 1 });
+      await press(page, "One buyer");
+      await shows(page, "#log-story", /^Ana’s result was unknown/);
+    });
+
+    await t.test("Clear reconnects the nodes, and removes the story", async () => {
       await shows(page, "#majority", "majority: 3 of 3");
       await page.click(
         `#log [value="raft.peer/${await page.locator("[data-role=follower]").first().getAttribute("data-node")}"]`,

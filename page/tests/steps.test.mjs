@@ -233,6 +233,20 @@ test("two requests, step by step", (t) =>
       await checkSpanish(spanish);
     });
 
+    await t.test("a small phone has the same words, in a size that can be read", async () => {
+      const words = async () => new Set(await spanish.locator("#steps .race text").allTextContents());
+      const wide = await words();
+      await checkLayout(spanish, "steps-small", [{ width: 320, height: 568 }]);
+      const sizes = await spanish
+        .locator("#steps .race text")
+        .evaluateAll((all) =>
+          all.map((it) => parseFloat(getComputedStyle(it).fontSize) * it.getScreenCTM().a),
+        );
+      assert(Math.min(...sizes) >= 14, `the smallest words have ${Math.min(...sizes)} pixels`);
+      assert.deepEqual([...wide.difference(await words())], ["tiempo"]);
+      await spanish.setViewportSize(PROJECTOR);
+    });
+
     await t.test("no order of the steps makes the longer, Spanish words collide", async () => {
       assert.deepEqual(
         await spanish.evaluate(findCollisions, JSON.stringify(allMoments().map(({ scene }) => scene))),

@@ -67,8 +67,6 @@ let lastChange = Promise.resolve();
 let changing = 0;
 let isMeasuring = false;
 
-export const isSet = () => Boolean(faults.stateOf(POINT)?.rule);
-
 /**
  * Returns the place whose delay all nodes have. A delay that was set from a shell may fit none.
  * @param {{

@@ -4,6 +4,7 @@ import { ask, freshKey } from "../api.js";
 import { ms } from "../dom.js";
 import * as faults from "../faults.js";
 import { succeeded } from "./notice.js";
+import { isOpen } from "./order.js";
 import { t } from "../words.js";
 
 /** @typedef {(sentence: string) => void} Tell */
@@ -85,6 +86,7 @@ async function buy(buyer, eventId, chargeStrategy, cleared) {
     body: { buyer, items: [{ event_id: eventId, quantity: 1 }], card: "card_ok" },
   });
   if (!cleared.aborted) succeeded(answer);
+  if (isOpen(answer)) return t("{0}’s result was unknown after {1}.", buyer, ms(answer.ms));
   return t(
     answer.status === 201 ? "{0} got a ticket after {1}." : "{0} had no ticket after {1}.",
     buyer,

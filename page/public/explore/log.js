@@ -12,7 +12,7 @@ import { isolateLeader, oneBuyer } from "./log-sale.js";
 import { LogWatch } from "../log/watch.js";
 import { drawRaft } from "../pictures/raft.js";
 import { buyersOf } from "../scene.js";
-import { enable, fill, find, onPress, sleep, whileShown } from "../view.js";
+import { enable, fill, find, isNarrowerThan, onPress, sleep, whileShown } from "../view.js";
 import { t } from "../words.js";
 
 /** @typedef {import("../pictures/raft.js").View} View */
@@ -60,7 +60,7 @@ function draw() {
   if (find("#log").hidden) return;
   const known = cluster.current();
   shown = known && watch.view(known.cluster, faults.isolated());
-  const isNarrow = innerWidth < WIDE_REM * parseFloat(getComputedStyle(document.documentElement).fontSize);
+  const isNarrow = isNarrowerThan(WIDE_REM);
   fill(find("#log-picture"), [drawRaft(shown, { isNarrow })]);
   const members = shown?.members ?? [];
   for (const id of members.map(({ id }) => id).sort((a, b) => a - b)) if (!terms.has(id)) addButton(id);

@@ -19,7 +19,6 @@ import * as money from "./money.js";
 import * as steps from "./steps.js";
 
 const FAULTS_REFRESH_MS = 2000;
-const showsFaults = () => ["#cluster", "#faults", "#distance", "#log", "#lock"].includes(location.hash);
 
 function showView() {
   const { hash } = location;
@@ -35,7 +34,7 @@ function showView() {
   document.body.classList.toggle("result-only", hash === "#race");
   // The view "Locks" is the panel "Lock cluster" in full size.
   find(hash === "#lock" ? "#lock .halves" : "#cluster").append(find("#members"), find("#queues"));
-  if (showsFaults()) faults.refresh();
+  faults.refresh();
   seats.showPanel();
   if (hash === "#sale" || hash === "#audit") events.refresh();
   audit.followView(hash);
@@ -57,9 +56,8 @@ refuseSeparators();
 joinDoubleClicks();
 explainRefusals();
 for (const part of [faults, distance, money, log, steps, events, buy, audit, seats]) part.start();
-// The footer shows active faults, and isolated and distant nodes, in every view. So it must learn their end.
-const hasFaults = () => faults.switchedOn().length || faults.isolated().length || distance.isSet();
-whileShown(document.body, FAULTS_REFRESH_MS, async () => (hasFaults() || showsFaults()) && faults.refresh());
+// The footer shows the shop's faults in every view. Any browser can set one, and the stream does not tell.
+whileShown(document.body, FAULTS_REFRESH_MS, faults.refresh);
 find(".skip").addEventListener("click", () => find("main").focus());
 addEventListener("hashchange", showView);
 showView();

@@ -7,6 +7,7 @@ import { invitation } from "../invitation.js";
 import { PAGE, on } from "../live.js";
 import { dismiss, succeeded } from "./notice.js";
 import { drawRace } from "../pictures/race.js";
+import { drawStackedRace } from "../pictures/race-stacked.js";
 import { money } from "../price.js";
 import {
   STEPS,
@@ -21,7 +22,7 @@ import {
   questionOf,
   resultOf,
 } from "../scene.js";
-import { enable, fill, find, onPress } from "../view.js";
+import { enable, fill, find, isNarrowerThan, onPress } from "../view.js";
 import { t } from "../words.js";
 
 /**
@@ -30,11 +31,16 @@ import { t } from "../words.js";
  * @typedef {import("../scene.js").Column} Column
  */
 
+/** In a window with room for less text, the words of the wide picture would be too small. */
+const WIDE_REM = 44;
+
 const view = find("#steps");
 const selects = [...view.querySelectorAll("select")];
 /** @type {Scene | null} */
 let scene = null;
 let revision = 0;
+/** Whether the shop has dropped the last scene between its first step and its result. */
+let wasInterrupted = false;
 /** Clicks are sent one after the other, because their order is the experiment. */
 let queue = Promise.resolve();
 let queued = 0;
@@ -96,19 +102,21 @@ function receive(newer) {
   if (newer.revision < revision) return;
   // A refused action may fit the scene now.
   if (JSON.stringify(newer.scene?.columns) !== JSON.stringify(scene?.columns)) dismiss("scene");
+  if (scene) wasInterrupted = !newer.scene && !scene.result && scene.columns.some(({ started }) => started);
   ({ revision, scene } = newer);
   draw();
 }
 
 export function draw() {
-  const shown = scene ?? emptyScene(chosen());
+  // The purchases of an interrupted scene may have been charged.
+  const shown = scene ?? { ...emptyScene(chosen()), statements: wasInterrupted ? null : [] };
   const { setup, columns, row } = shown;
   // The menus label what is on the screen, also if another tab has started it.
   if (!queued) for (const select of selects) select.value = setup[/** @type {keyof Setup} */ (select.name)];
   view.ariaBusy = String(queued > 0 || columns.some(isBusy));
   // The presenter chooses the order, so a write is known to be next only after the other one.
   const next = [0, 1].find((at) => columns[1 - at].sql);
-  fill(find(".race", view), [drawRace(shown, { next })]);
+  fill(find(".race", view), [(isNarrowerThan(WIDE_REM) ? drawStackedRace : drawRace)(shown, { next })]);
   view.querySelectorAll(".actor").forEach((card, at) => drawActor(card, shown, at));
   const fields = Object.entries(row ?? {}).filter(([name]) => name !== "table");
   say(find("#row"), fields.map(([name, value]) => `${name}=${value}`).join(" ") || (scene ? "?" : ""));
@@ -191,7 +199,10 @@ function drawVote(shown) {
   const isInviting = !isClosed && invitation.isReachable;
   const next = shown.columns.every(({ answer }) => answer) ? "" : "Choose who takes the next step.";
   const otherwise = isClosed && yes + no > 0 ? "The vote is closed." : next;
-  const hint = !scene ? "Press a “Step” button to begin." : isInviting ? "Vote at {0}" : otherwise;
+  const start = wasInterrupted
+    ? "The last run was interrupted, so its result is unknown. Press a “Step” button to begin again."
+    : "Press a “Step” button to begin.";
+  const hint = !scene ? start : isInviting ? "Vote at {0}" : otherwise;
   const harm = result ? "" : describeHarm(shown);
   say(find("#result"), result || harm || t(hint, invitation.address));
   find("#result").dataset.look = harm ? "bad" : look;
@@ -212,6 +223,7 @@ function describeHarm({ setup, columns }) {
 
 /** Returns the menus to their first choices. */
 export function clear() {
+  wasInterrupted = false;
   if (scene || queued) return;
   for (const select of selects) select.selectedIndex = 0;
   draw();
@@ -228,5 +240,6 @@ export function start() {
     revision = 0;
   });
   on("scene", receive);
+  addEventListener("resize", draw);
   draw();
 }
