@@ -73,7 +73,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     }
 
     api.assert_shop_passes().await;
-    crate::metrics::assert_sums_fit_the_audits(&api).await;
+    crate::observability::metrics::assert_sums_fit_the_audits(&api).await;
     shop.stop().await.unwrap();
 }
 

@@ -3,6 +3,8 @@
 //!
 //! | file | what it tests |
 //! |---|---|
+//! | [`first_purchase`] | the curl command in the startup message, and the examples in errors |
+//! | [`api_document`] | the front door's OpenAPI document and its examples |
 //! | [`bad_input`] | invalid requests |
 //! | [`lenient_parsing`] | hand-typed variations of a request |
 //! | [`ignored_input`] | parameters and fields that the shop does not know |
@@ -15,9 +17,11 @@
 //! | [`openapi_files`], [`openapi_examples`] | the OpenAPI documents and their examples |
 
 mod advice;
+mod api_document;
 mod bad_input;
 mod carts;
 mod conventions;
+mod first_purchase;
 mod ignored_input;
 mod keys;
 mod lenient_parsing;

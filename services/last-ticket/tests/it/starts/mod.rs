@@ -1,11 +1,15 @@
-//! Startup either yields a working shop, or fails with the cause.
+//! Startup either yields a working shop, or fails with the cause. Shutdown is graceful, and services find
+//! each other as separate processes.
 
 mod database_ids;
 mod database_wait;
 mod databases;
+mod dns_discovery;
 mod folders;
+mod lifecycle;
 mod pods;
 mod ports;
+mod processes;
 mod strategies;
 mod variables;
 

@@ -5,9 +5,9 @@ use buyers::StormPlan;
 use testkit::{DEADLINE, Program};
 use ticketing_types::Strategy;
 
-use crate::last_ticket::sells_the_last_ticket_once;
-use crate::oversell::{assert_oversells, assert_sells_every_seat_once};
-use crate::retry_storm::{assert_charges_each_click, assert_charges_once};
+use crate::races::last_ticket::sells_the_last_ticket_once;
+use crate::races::oversell::{assert_oversells, assert_sells_every_seat_once};
+use crate::races::retry_storm::{assert_charges_each_click, assert_charges_once};
 use crate::support::client::assert_audit_passes;
 use crate::support::crowd::outcomes;
 use crate::support::{AllInOne, ApiClient, Crowd, RetryPolicy, free_ports, order, program};

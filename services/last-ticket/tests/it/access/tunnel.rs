@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 use testkit::DEADLINE;
 
-use crate::public_port::presenter_routes;
+use crate::access::public_port::presenter_routes;
 use crate::support::client::{cart, send_retrying};
 use crate::support::console::ShopConsole;
 use crate::support::{ApiClient, free_ports, program};

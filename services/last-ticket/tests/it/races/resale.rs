@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, TestDb, eventually};
 use ticketing_types::Strategy;
 
-use crate::mixed_strategies::LockServers;
+use crate::races::mixed_strategies::LockServers;
 use crate::support::AllInOne;
 use crate::support::client::{ApiClient, assert_audit_passes, cart, send_retrying, try_send};
 

@@ -15,7 +15,7 @@ use crate::support::client::{LONG_SESSION_TTL, cart, send_retrying};
 use crate::support::deployment::{Deployment, Topology};
 use crate::support::{AllInOne, ApiClient};
 
-const ALERT_RULES: &str = include_str!("../../../../../docker/prometheus-rules.yml");
+const ALERT_RULES: &str = include_str!("../../../../../../docker/prometheus-rules.yml");
 /// The metrics that the audit, which cross-checks the services' databases, also counts.
 const AUDITED_METRICS: [&str; 3] = ["tickets_sold", "seats_oversold", "cards_charged_twice"];
 

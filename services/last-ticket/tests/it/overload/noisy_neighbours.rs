@@ -8,7 +8,7 @@ use testkit::{DEADLINE, TestDb, eventually, repeat_until};
 use ticketing_types::{Buyer, PaymentId, idempotency};
 
 use crate::audit::tables::Connection;
-use crate::scene;
+use crate::stage::scene;
 use crate::support::AllInOne;
 use crate::support::client::{
     ApiClient, LOCK_WAIT, LONG_SESSION_TTL, assert_audit_passes, cart, local_url, send, send_retrying,

@@ -1,0 +1,15 @@
+//! Who may reach the shop and its servers, and with which token.
+//!
+//! | file | what it tests |
+//! |---|---|
+//! | [`public_port`] | what other machines can do, route by route and all at once |
+//! | [`presenter_link`] | the link that the front door prints |
+//! | [`tunnel`] | the shop under another host name, with and without `--public-url` |
+//! | [`secured_servers`] | servers with TLS and tokens, and passwords in URLs |
+//! | [`lock_token`] | a lock cluster that requires a token |
+
+mod lock_token;
+mod presenter_link;
+mod public_port;
+mod secured_servers;
+mod tunnel;
