@@ -1,5 +1,5 @@
 # Runs Last Ticket on PostgreSQL, with one container per service instance. inventory-1, billing-1 and checkout-1 each embed a
-# lock cluster member; docker-compose.separate.yml runs the members in their own containers. The front door (web page and API)
+# lock cluster member; docker-compose.separate.yml runs the members in their own containers. The box office (web page and API)
 # publishes its port on 127.0.0.1; docker-compose.locks.yml also publishes the members' ports.
 #
 #   docker compose up                            start the shop and print the presenter's link
@@ -24,7 +24,7 @@ x-program: &program
   init: true
   volumes:
     - secrets:/secrets:ro
-  attach: false # `up` shows only the front door, so its link stays visible; use `logs NAME` for the others
+  attach: false # `up` shows only the box office, so its link stays visible; use `logs NAME` for the others
   healthcheck: &healthcheck # `wget -Y off` ignores the proxy variables that Docker may add to a container
     # Each health check spawns several processes: a 2-second interval on all containers uses almost half a core.
     interval: 15s

@@ -36,7 +36,7 @@ Headers = Mapping[str, str] | None
 
 @dataclass(frozen=True)
 class LocalShop:
-    """The id of the shop's process, and the port of its front door on 127.0.0.1."""
+    """The id of the shop's process, and the port of its box office on 127.0.0.1."""
 
     pid: int
     port: int
@@ -107,7 +107,7 @@ def call(port: int, path: str, body: object = None, headers: Headers = None, met
 
 
 def wait_until_ready(process: subprocess.Popen[bytes], output: Path) -> int:
-    """Returns the port of the front door. It reads the shop's own line, because another shop may answer on a
+    """Returns the port of the box office. It reads the shop's own line, because another shop may answer on a
     port.
     """
     deadline = time.monotonic() + READY_WITHIN_S

@@ -34,7 +34,7 @@ tests:
       - {eval_time: 13m, alertname: CardChargedTwice}
       - {eval_time: 20m, alertname: CardChargedTwice, exp_alerts: *charged}
 
-  - name: old errors stay silent after a restart, and while a new front door runs beside the old one
+  - name: old errors stay silent after a restart, and while a new box office runs beside the old one
     interval: 1m
     input_series:
       - series: seats_oversold{service="boxoffice", instance="a", strategy="none"}
@@ -138,7 +138,7 @@ tests:
               summary: A purchase has made no progress for 90 seconds. GET /v1/topology shows which part is down.
       - {eval_time: 3m, alertname: PurchasesStuck}
 
-  - name: a count that is missing for two minutes fires, and so does a front door that is down
+  - name: a count that is missing for two minutes fires, and so does a box office that is down
     interval: 1m
     input_series:
       - series: count_age_seconds{service="boxoffice", count="seats"}

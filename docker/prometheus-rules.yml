@@ -6,8 +6,8 @@
 groups:
   - name: last-ticket
     rules:
-      # Each front door reports the numbers of the whole shop. These two series continue if it restarts under another name, and
-      # do not double while two front doors run.
+      # Each box office reports the numbers of the whole shop. These two series continue if it restarts under another name, and
+      # do not double while two box offices run.
       - record: shop:seats_oversold:max
         expr: max by (strategy) (seats_oversold{service="boxoffice"})
       - record: shop:cards_charged_twice:max

@@ -12,8 +12,8 @@ CHECK = Path(__file__).resolve().parent.parent / "check-examples"
 MISTAKES = [
     ("cargo run  # it's slow", "comment", "echo 'a # b' /#token"),
     ("# first\ntrue", "comment", "cat <<END\n# it's a file?!\nEND"),
-    ("curl $door/audit?wait=5s", "file pattern", 'curl "$door/audit?wait=5s"; echo $?'),
-    ('echo "$(curl $door?a=1)"', "file pattern", 'echo "$(curl "$door?a=1")?"'),
+    ("curl $box_office/audit?wait=5s", "file pattern", 'curl "$box_office/audit?wait=5s"; echo $?'),
+    ('echo "$(curl $box_office?a=1)"', "file pattern", 'echo "$(curl "$box_office?a=1")?"'),
     ("docker compose --profile * down", "file pattern", "tar -xzf last-*.tar.gz"),
     ("jq .items[0]", "file pattern", "[ -f a ] && jq '.items[0]' a"),
     ("[ a == b ]", "begins with =", "[[ a == b ]]"),

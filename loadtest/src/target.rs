@@ -218,7 +218,7 @@ impl Target {
         if is_authenticated { None } else { Some(url) }
     }
 
-    /// Returns the profile that the shop's front door was built with, or `unknown`.
+    /// Returns the profile that the shop's box office was built with, or `unknown`.
     pub(crate) async fn profile(&self) -> String {
         service_kit::profile::of_service(self.shop.http(), self.shop.base()).await
     }

@@ -30,7 +30,7 @@ env:
   ENABLE_FAULTS: true # for the talk and the comparison; never in production
   WORKER_THREADS: 1 # the fastest choice where all pods share a few cores
 
-# More host names of the front door, such as that of your Ingress.
+# More host names of the box office, such as that of your Ingress.
 allowedHosts: []
 
 # Your own Secret instead of the random one, in the namespace of the shop. It needs the keys presenter, lock-peers, lock-clients
@@ -38,7 +38,7 @@ allowedHosts: []
 existingSecret: ""
 
 networkPolicy:
-  # Lets other pods reach only the front door. With false, each pod of the cluster can call the services, which trust their callers.
+  # Lets other pods reach only the box office. With false, each pod of the cluster can call the services, which trust their callers.
   enabled: true
 
 # The pods of this namespace may call the ports that have /metrics.

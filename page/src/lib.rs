@@ -1,7 +1,7 @@
 //! The web page of Last Ticket: the slides of the talk, the tabs of "Explore", and the page for phones.
 //!
 //! It is plain JavaScript in the folder `public`, without a build step. This crate only compiles that folder
-//! into the programs, and the front door (`boxoffice`) serves it. `npm test` runs the tests in the folder
+//! into the programs, and the box office (`boxoffice`) serves it. `npm test` runs the tests in the folder
 //! `tests` in a browser.
 
 use include_dir::{Dir, include_dir};

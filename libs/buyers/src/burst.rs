@@ -150,8 +150,8 @@ impl<'a> From<&'a Record> for Request<'a> {
 /// Warms up the connection pool for the plan's first buyers. A proxy such as Docker's accepts new connections
 /// in groups, and purchases that arrive far apart rarely overlap (decision 0029).
 pub async fn line_up(shop: &Shop, plan: &Plan) {
-    // The shop's edge service serves this route itself. A proxied request would make it keep an upstream
-    // connection open as well.
+    // The box office serves this route itself. A proxied request would make it keep an upstream connection
+    // open as well.
     let url = format!("{}/healthz", shop.base());
     let connections = (plan.buyers * plan.clicks).min(WARM_CONNECTIONS_MAX);
     let requests = (0..connections).map(async |_| {

@@ -212,7 +212,7 @@ fn unsuitable_reason(cluster: &Cluster) -> Option<&'static str> {
     if cluster.voters < 3 {
         Some("this shop has no lock cluster of three or more members, so no quorum could replace the leader")
     } else if cluster.nodes.len() < cluster.voters {
-        Some("the front door cannot partition the leader, because its --lock-urls do not name all members")
+        Some("the box office cannot partition the leader, because its --lock-urls do not name all members")
     } else {
         None
     }

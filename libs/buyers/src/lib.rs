@@ -1,6 +1,6 @@
 //! Simulated buyers for a ticket shop: a burst, a retry storm, and a verdict on the result.
 //!
-//! The load test and the front door (`POST /v1/rounds`) share this code. A *round* is one simulated sale with
+//! The load test and the box office (`POST /v1/rounds`) share this code. A *round* is one simulated sale with
 //! one concurrency control strategy. It has these steps ([`round::run`]):
 //!
 //! ```text

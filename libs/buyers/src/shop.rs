@@ -1,4 +1,4 @@
-//! [`Shop`]: an HTTP client for the shop's edge service, the *front door*.
+//! [`Shop`]: an HTTP client for the box office.
 //!
 //! The load test, the labs and the tests use it. This file covers events, purchases, audits and metrics. The
 //! submodules add fault injection, the lock cluster and the durability check.
@@ -65,7 +65,7 @@ pub enum ShopError {
     StrategyUnavailable { detail: String },
     /// The server's response shows that it is not a Last Ticket shop.
     #[error(
-        "{base} is not the front door of Last Ticket: POST /v1/events returned {status}. To test your own \
+        "{base} is not the box office of Last Ticket: POST /v1/events returned {status}. To test your own \
          shop, use `loadtest race`: see docs/your-service.md"
     )]
     AnotherServer { base: String, status: u16 },
@@ -320,12 +320,12 @@ impl Shop {
         }
     }
 
-    /// Whether the front door currently fails to respond to a health check at all.
+    /// Whether the box office currently fails to respond to a health check at all.
     pub async fn is_silent(&self) -> bool {
         self.request(Method::GET, "/healthz").timeout(REQUEST_TIMEOUT).send().await.is_err()
     }
 
-    /// Returns the services and the members of the lock cluster, as the front door last saw them.
+    /// Returns the services and the members of the lock cluster, as the box office last saw them.
     pub async fn topology(&self) -> Result<Value, ShopError> {
         self.get("reading the instances", "/v1/topology").await
     }

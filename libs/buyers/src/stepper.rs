@@ -50,7 +50,7 @@ pub struct Stepper<T> {
 impl<T: Send + 'static> Stepper<T> {
     /// Sets the breakpoint, and then starts `request`, which must send the headers that it gets.
     ///
-    /// `shop` is the front door (the edge service), or the inventory instance that the request calls.
+    /// `shop` is the box office, or the inventory instance that the request calls.
     pub async fn start<F>(
         shop: &Shop,
         stop: Stop,
@@ -94,7 +94,7 @@ impl<T: Send + 'static> Stepper<T> {
         self.breakpoint.send(&self.breakpoint.shop).await
     }
 
-    /// Returns the SQL of the write that the request stopped after. The front door does not forward it, so
+    /// Returns the SQL of the write that the request stopped after. The box office does not forward it, so
     /// this asks the inventory instances directly.
     pub async fn sql(&self) -> Option<String> {
         let Breakpoint { shop, name, orders } = &*self.breakpoint;

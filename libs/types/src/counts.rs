@@ -1,7 +1,6 @@
 //! The responses under `/v1/counts`.
 //!
-//! The services compute these from their databases, and the front door (the edge service) turns them into
-//! shop-wide metrics.
+//! The services compute these from their databases, and the box office turns them into shop-wide metrics.
 
 use std::collections::BTreeMap;
 

@@ -8,8 +8,8 @@ use tracing::Level;
 
 /// The target of [`log_purchase!`](crate::log_purchase).
 pub const PURCHASES: &str = "last_ticket::purchases";
-/// The target of the front door's lines about rounds, faults and outages.
-pub const FRONT_DOOR: &str = "boxoffice::events";
+/// The target of the box office's lines about rounds, faults and outages.
+pub const BOX_OFFICE: &str = "boxoffice::events";
 /// The target of the warning that a request could not get its lock.
 pub const LOCK_ERRORS: &str = "guard::error";
 
@@ -31,8 +31,8 @@ pub const RULES: LogRules = LogRules {
             report: report_lock_errors,
         },
     ],
-    // A stale write is rare, and each one matters. The front door logs changes of state.
-    unlimited: &[PURCHASES, "inventory::domain::observing", FRONT_DOOR],
+    // A stale write is rare, and each one matters. The box office logs changes of state.
+    unlimited: &[PURCHASES, "inventory::domain::observing", BOX_OFFICE],
     detached: &[PURCHASES],
     exported: &["guard=debug", "inventory=debug", "last_ticket::purchases=off"],
 };

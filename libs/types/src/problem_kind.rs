@@ -61,7 +61,7 @@ problem_kinds! {
     StrategyUnavailable = (SERVICE_UNAVAILABLE, "strategy-unavailable"),
     LockWaitTimeout = (SERVICE_UNAVAILABLE, "lock-wait-timeout"),
 
-    // The front door (the edge service).
+    // The box office.
     ActionRefused = (CONFLICT, "action-refused"),
     VoteClosed = (CONFLICT, "vote-closed"),
     RoundRunning = (CONFLICT, "round-running"),

@@ -1,7 +1,6 @@
 //! Describes the headers and the responses of `POST /v1/purchases`, for `/openapi.json`.
 //!
-//! Checkout executes this request, and the front door (the edge service) proxies it. Both use this
-//! description.
+//! Checkout executes this request, and the box office proxies it. Both use this description.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +28,7 @@ const ERRORS: &[(&[ProblemKind], &str)] = {
             &[Overloaded, Busy, Contended, DatabaseBusy, LockWaitTimeout, InventoryUnavailable],
             ": not executed, so retry with the same key after `Retry-After`",
         ),
-        (&[EventOnStage, CheckoutUnavailable], ": likewise, but returned by the front door"),
+        (&[EventOnStage, CheckoutUnavailable], ": likewise, but returned by the box office"),
         (
             &[LockUnavailable, StrategyUnavailable],
             ": likewise, but with `permanent` set, retries fail until the shop is reconfigured",

@@ -15,7 +15,7 @@ const SMALL_COMPARE: &str = "compare --capacity 5 --buyers 20 --rounds 1 --no-st
 
 impl MultiProcessShop {
     async fn compare(&self, args: &str) -> (Option<i32>, String) {
-        loadtest(&format!("{SMALL_COMPARE} {args} --target {}", self.front_door_url), self.folder.path())
+        loadtest(&format!("{SMALL_COMPARE} {args} --target {}", self.box_office_url), self.folder.path())
             .await
     }
 }
@@ -36,7 +36,7 @@ async fn assert_lock_alone_fails(service: &str, experiment: &str, damage: &str) 
 
     // A comparison's buyers set no breakpoints, so widen the race with a delay between the read and the
     // write. One overlap among the 20 buyers is enough.
-    widen_race(&shop.front_door_url, service, "200ms").await;
+    widen_race(&shop.box_office_url, service, "200ms").await;
 
     // After a machine stall, one instance may be unready for a moment. The other one then gets all buyers.
     let (status, output) = testkit::repeat_until("requests in both instances meet", async || {
@@ -123,7 +123,7 @@ async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
 #[ignore = "slow"]
 async fn an_instance_that_has_stopped_is_named() {
     let mut shop = MultiProcessShop::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
-    // The last program is the front door, and the one before it an instance of checkout.
+    // The last program is the box office, and the one before it an instance of checkout.
     drop(shop.processes.remove(shop.processes.len() - 2));
     let (_, output) = shop.compare("--strategies atomic").await;
     assert!(has_phrase(&output, "of the shop did not respond: "));

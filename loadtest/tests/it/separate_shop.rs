@@ -8,8 +8,8 @@ use testkit::{DEADLINE, Program};
 
 /// A shop that runs as separate processes, with two instances each of inventory, billing and checkout.
 pub(crate) struct MultiProcessShop {
-    /// The URL of the edge service, where requests enter.
-    pub(crate) front_door_url: String,
+    /// The URL of the box office, where requests enter.
+    pub(crate) box_office_url: String,
     pub(crate) gateway_url: String,
     /// The processes, in the order in which they were started.
     pub(crate) processes: Vec<Program>,
@@ -29,7 +29,7 @@ impl MultiProcessShop {
         flags: impl Fn(&str, usize, &[String]) -> String,
     ) -> Self {
         let mut shop = Self {
-            front_door_url: String::new(),
+            box_office_url: String::new(),
             gateway_url: String::new(),
             processes: Vec::new(),
             folder: tempfile::tempdir().unwrap(),
@@ -72,12 +72,12 @@ impl MultiProcessShop {
             "--inventory-urls {} --billing-urls {} --checkout-urls {}",
             urls["inventory"], urls["billing"], urls["checkout"]
         );
-        shop.front_door_url = shop
+        shop.box_office_url = shop
             .serve(&format!("boxoffice {services} --gateway-url {gateway} --lock-urls {}", clusters[0]))
             .await;
         // A payment proxy starts later, and the shop is not ready without it.
         if payment_url.is_none() {
-            testkit::wait_ready(DEADLINE, &shop.front_door_url).await;
+            testkit::wait_ready(DEADLINE, &shop.box_office_url).await;
         }
         shop.gateway_url = gateway;
         shop

@@ -48,9 +48,9 @@ async fn the_lock_alone_fails_if_it_does_not_exclude_the_other_instance() {
         format!("--enable-faults --lock-urls {}", clusters[index])
     };
     let shop = MultiProcessShop::start(flags).await;
-    widen_race(&shop.front_door_url, "inventory", "200ms").await;
+    widen_race(&shop.box_office_url, "inventory", "200ms").await;
     let table = [(("raft-unfenced", 10, 2), "fail"), (("raft", 10, 2), "pass")];
-    verify(&table, async |entry, situation| execute(&shop.front_door_url, entry, situation).await).await;
+    verify(&table, async |entry, situation| execute(&shop.box_office_url, entry, situation).await).await;
 }
 
 #[tokio::test]
@@ -66,10 +66,10 @@ async fn the_lock_alone_does_not_fail_if_its_holder_is_frozen_beyond_its_ttl() {
         format!("--enable-faults --lock-urls {} {own_flags}", clusters[0])
     })
     .await;
-    widen_race(&shop.front_door_url, "inventory", "1500ms").await;
+    widen_race(&shop.box_office_url, "inventory", "1500ms").await;
 
     verify(&[(("raft-unfenced", 6, 1), "damage")], async |entry, situation| {
-        let mut execution = std::pin::pin!(execute(&shop.front_door_url, entry, situation));
+        let mut execution = std::pin::pin!(execute(&shop.box_office_url, entry, situation));
         let early_result = tokio::select! {
             () = freeze_holder(&shop) => None,
             result = &mut execution => Some(result),
@@ -93,7 +93,7 @@ fn inventory_instances(shop: &MultiProcessShop) -> &[testkit::Program] {
 /// Freezes the instance that holds an event's lock, until the other one has got that lock and released it.
 async fn freeze_holder(shop: &MultiProcessShop) {
     let holder = async || {
-        let list = get(&shop.front_door_url, "/v1/locks").await;
+        let list = get(&shop.box_office_url, "/v1/locks").await;
         let mut locks = list["locks"].as_array()?.iter();
         let lock = locks.find(|lock| !lock["name"].as_str().unwrap().contains("probe"))?;
         // By now, the holder has read the stock.

@@ -88,7 +88,7 @@ readinessProbe:
   {{- end }}
 {{- end }}
 
-{{/* A container that runs `loadtest` against the front door. */}}
+{{/* A container that runs `loadtest` against the box office. */}}
 {{- define "last-ticket.loadtest" -}}
 image: {{ .Values.image | quote }}
 env:

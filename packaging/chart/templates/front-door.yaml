@@ -1,6 +1,6 @@
 {{- $name := print "front-door." .Release.Namespace }}
 {{- $hosts := list "front-door" $name (print $name ".svc") (print $name ".svc.cluster.local") -}}
-# The front door: the page and the public API.
+# The box office: the page and the public API.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

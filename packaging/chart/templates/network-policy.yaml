@@ -23,7 +23,7 @@ spec:
         - port: lock-clients
     {{- end }}
 ---
-# Any client may call the front door.
+# Any client may call the box office.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -10,7 +10,7 @@ data:
   INVENTORY_URLS: dns+http://inventory.{{ .Release.Namespace }}.svc:8201
   BILLING_URLS: dns+http://billing.{{ .Release.Namespace }}.svc:8301
   GATEWAY_URLS: dns+http://gateway.{{ .Release.Namespace }}.svc:8401 # for billing
-  GATEWAY_URL: dns+http://gateway.{{ .Release.Namespace }}.svc:8401 # for the front door
+  GATEWAY_URL: dns+http://gateway.{{ .Release.Namespace }}.svc:8401 # for the box office
 
   LOCK_URLS: http://lock-1:8501,http://lock-2:8501,http://lock-3:8501
   LOCK_NODE_MEMBERS: 1=lock-1:8601,lock-1:8501 2=lock-2:8601,lock-2:8501 3=lock-3:8601,lock-3:8501

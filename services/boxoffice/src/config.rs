@@ -1,5 +1,5 @@
-//! The settings of the front door, the shop's edge service. Clap parses them from flags and environment
-//! variables, and prints the doc comments of the flags as `--help`.
+//! The settings of the box office. Clap parses them from flags and environment variables, and prints the doc
+//! comments of the flags as `--help`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use ticketing_types::default;
 
 use crate::PublicUrl;
 
-/// Settings of the front door.
+/// Settings of the box office.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Config {
     /// Address to listen on (IP:PORT; port 0 picks a free port)
@@ -65,7 +65,7 @@ pub struct Config {
     #[command(flatten)]
     pub cluster: LockArgs,
 
-    /// The presenter's token. Without it the front door only listens on the loopback.
+    /// The presenter's token. Without it the box office only listens on the loopback.
     #[command(flatten)]
     pub presenter: PresenterArgs,
 
@@ -77,7 +77,7 @@ pub struct Config {
     #[arg(skip)]
     pub link_code: Option<Secret>,
 
-    /// Where phones reach the front door. A fixed URL needs the presenter's token.
+    /// Where phones reach the box office. A fixed URL needs the presenter's token.
     #[arg(skip)]
     pub public_url: PublicUrl,
 

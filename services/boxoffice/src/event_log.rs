@@ -1,6 +1,6 @@
-//! [`EventLog`]: logs the rounds, injected faults and outages that the front door sees.
+//! [`EventLog`]: logs the rounds, injected faults and outages that the box office sees.
 //!
-//! `docker compose up` shows only the front door's log, so these lines must tell the story by themselves.
+//! `docker compose up` shows only the box office's log, so these lines must tell the story by themselves.
 //! They are never rate-limited.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use service_kit::faults::{Percent, Rule};
 use service_kit::input::without_password;
 use ticketing_types::audit::Verdict;
 use ticketing_types::id::shorten_uuids;
-use ticketing_types::log::FRONT_DOOR;
+use ticketing_types::log::BOX_OFFICE;
 use tracing::Level;
 
 use crate::domain::topology::{Health, InstanceView, Topology};
@@ -20,13 +20,13 @@ use crate::domain::topology::{Health, InstanceView, Topology};
 /// that a log that shows a problem also shows its end.
 macro_rules! log_news {
     ($log:expr, $news:expr, $($line:tt)+) => {
-        if $news == News::Good && tracing::event_enabled!(target: FRONT_DOOR, Level::INFO) {
+        if $news == News::Good && tracing::event_enabled!(target: BOX_OFFICE, Level::INFO) {
             tracing::event!(
-                target: FRONT_DOOR, parent: None, Level::INFO, service.instance = $log.instance, $($line)+
+                target: BOX_OFFICE, parent: None, Level::INFO, service.instance = $log.instance, $($line)+
             )
         } else {
             tracing::event!(
-                target: FRONT_DOOR, parent: None, Level::WARN, service.instance = $log.instance, $($line)+
+                target: BOX_OFFICE, parent: None, Level::WARN, service.instance = $log.instance, $($line)+
             )
         }
     };
@@ -41,7 +41,7 @@ enum News {
 /// Remembers what it has logged, so that only changes appear.
 pub(crate) struct EventLog {
     instance: String,
-    /// The fault points that were armed through this front door.
+    /// The fault points that were armed through this box office.
     armed_points: Mutex<BTreeSet<String>>,
     readiness: Mutex<Readiness>,
 }

@@ -1,6 +1,6 @@
 //! The example events, which let a newcomer buy a ticket with one request.
 //!
-//! The front door creates an example event when the first purchase names it, so the lists and audits of a
+//! The box office creates an example event when the first purchase names it, so the lists and audits of a
 //! shop do not contain it before that. There are three:
 //!
 //! - the gala of the API document;
@@ -30,8 +30,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The id of the event in the startup message. [`first_purchase`] sets it.
 static STARTUP_EVENT: OnceLock<String> = OnceLock::new();
 
-/// Returns a shell command that buys the last ticket of an event as `ana`. This process reaches its front
-/// door at `own_url`, and the reader of the command at `url`.
+/// Returns a shell command that buys the last ticket of an event as `ana`. This process reaches its box
+/// office at `own_url`, and the reader of the command at `url`.
 pub async fn first_purchase(own_url: &str, url: &str) -> String {
     let event = match next_event_number(own_url).await {
         Ok(number) => STARTUP_EVENT.get_or_init(|| format!("{NUMBERED_PREFIX}{number}")),

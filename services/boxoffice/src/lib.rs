@@ -1,7 +1,7 @@
-//! The shop's front door (edge service): the only port that buyers need.
+//! The shop's box office (edge service): the only port that buyers need.
 //!
 //! It serves the page, proxies requests to the services, and audits them. `domain/access_policy.rs` lists who
-//! may call each route. `stage/` has the parts that only talks and workshops need. The front door has no
+//! may call each route. `stage/` has the parts that only talks and workshops need. The box office has no
 //! database: a restart loses only in-memory state, such as the recent rounds. The *presenter* is the person
 //! who controls the shop, and whose token serves as its admin password.
 //!
@@ -24,7 +24,7 @@
 //! | `/v1/stream` | server-sent events for the page |
 //! | `/v1/presenter` | says whether the caller may present |
 //! | `/v1/sign-in` | exchanges the code of the presenter's link for the token |
-//! | `/docs`, `/openapi/{service}.json` | the API of the front door, and of the services |
+//! | `/docs`, `/openapi/{service}.json` | the API of the box office, and of the services |
 //! | `/problems/{name}` | explains an error |
 
 mod config;
@@ -59,7 +59,7 @@ use crate::page_files::PageFiles;
 use crate::stage::Stage;
 use crate::state::AppState;
 
-/// Starts a front door: listens, and checks the instances behind it. It stops when `shutdown` is cancelled.
+/// Starts a box office: listens, and checks the instances behind it. It stops when `shutdown` is cancelled.
 ///
 /// # Errors
 /// The address is in use, other machines can reach it but there is no presenter's token, or `--page-dir` does
@@ -74,7 +74,7 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
     let listener = service_kit::bind(config.listen)?;
     let addr = listener.local_addr().context("a listening socket has an address")?;
 
-    // The stage's simulated buyers call this front door like any other client, with the presenter's token.
+    // The stage's simulated buyers call this box office like any other client, with the presenter's token.
     let shop = buyers::Shop::new(&format!("http://{}", reachable(addr)))?;
     let shop = shop.authorized(config.presenter.authorization()?);
     let state = AppState::new(&config, shutdown.clone())?;
@@ -92,7 +92,7 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
     Ok(stage.start_workers(server))
 }
 
-/// Combines the front door's routes with the health checks, the metrics and the middleware.
+/// Combines the box office's routes with the health checks, the metrics and the middleware.
 fn build_router(config: &Config, state: &AppState, stage: &Stage, page_files: PageFiles) -> Router {
     let presenter_token = config.presenter.presenter_token.clone();
     let public_url = config.public_url.fixed();
@@ -128,7 +128,7 @@ fn check_access(config: &Config) -> anyhow::Result<()> {
     let is_local_only = config.listen.ip().is_loopback() && public_url.is_none();
     anyhow::ensure!(
         has_token || is_local_only,
-        "other machines can reach the front door at {}, so it needs --presenter-token-file",
+        "other machines can reach the box office at {}, so it needs --presenter-token-file",
         public_url.map_or(config.listen.to_string(), str::to_owned)
     );
     Ok(())

@@ -1,8 +1,8 @@
-//! Load shedding at the front door: rejects new purchases while checkout's queue is full (decision 0034).
+//! Load shedding at the box office: rejects new purchases while checkout's queue is full (decision 0034).
 //!
 //! Checkout's admission control decides which buyers wait. But each rejection costs CPU time, and with
 //! thousands per second checkout would hardly finish a purchase. So when checkout reports a full queue, the
-//! front door briefly repeats that response to the queue's new buyers. It still forwards a retry, because
+//! box office briefly repeats that response to the queue's new buyers. It still forwards a retry, because
 //! checkout may have its stored response.
 //!
 //! Requests for a sold-out event skip checkout's queue, so they have one here (`load_shedding/sold_out.rs`).

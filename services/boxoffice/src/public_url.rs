@@ -1,4 +1,4 @@
-//! [`PublicUrl`]: the address at which the phones of an audience reach the front door.
+//! [`PublicUrl`]: the address at which the phones of an audience reach the box office.
 //!
 //! The page shows this address as a QR code. It often differs from the one in the presenter's own browser,
 //! which may be 127.0.0.1 while the phones come through a tunnel.
@@ -10,7 +10,7 @@ use reqwest::Url;
 /// An address outside the local network, from a range that is reserved for documentation (RFC 5737).
 const EXTERNAL_ADDR: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(192, 0, 2, 1), 9);
 
-/// Where phones reach the front door.
+/// Where phones reach the box office.
 #[derive(Debug, Clone, Default)]
 pub enum PublicUrl {
     /// No public URL: phones use the address at which the presenter opened the page.

@@ -1,5 +1,5 @@
-//! [`AppState`]: what the handlers and workers of the front door (the edge service) share, above all the
-//! services behind it and their health.
+//! [`AppState`]: what the handlers and workers of the box office share, above all the services behind it and
+//! their health.
 
 use std::ops::Deref;
 use std::sync::Arc;

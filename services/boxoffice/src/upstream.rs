@@ -1,6 +1,6 @@
 //! Load balancing and failover: [`Upstream`] chooses the service instance for each client request.
 //!
-//! The service's [`Peer`] tracks its instances and their health. For each instance, the front door keeps a
+//! The service's [`Peer`] tracks its instances and their health. For each instance, the box office keeps a
 //! [`Backend`], which counts its in-flight requests. A request goes to the healthy instance with the fewest.
 //!
 //! Three rules decide whether a request fails over to the next instance:
@@ -36,7 +36,7 @@ use crate::domain::topology::ServiceView;
 
 /// The `Retry-After` time. Detecting that an instance is back, or electing a leader, takes about a second.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The default timeout for the front door's own calls.
+/// The default timeout for the box office's own calls.
 const OWN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limit for a response that grows with the sales, such as an event's records for the audit. An audit has
 /// up to 500,000 purchases. A record usually has about 550 bytes, but up to 1,700 with ten tickets.
@@ -45,7 +45,7 @@ pub(crate) const RECORDS_LEN_MAX: usize = 1024 * MIB;
 /// A service with its instances, or the lock cluster with its members.
 pub(crate) struct Upstream {
     pub(crate) name: &'static str,
-    /// Tracks the instances, and sends the front door's own calls.
+    /// Tracks the instances, and sends the box office's own calls.
     pub(crate) peer: Peer,
     /// Access this through [`Self::backends`], which refreshes it.
     backends: Mutex<Vec<Arc<Backend>>>,

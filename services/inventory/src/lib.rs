@@ -13,7 +13,7 @@
 //! `http/` has the request handlers, `domain/` the business logic, and `store/` the SQL.
 //!
 //! An instance that cannot acquire locks fails its readiness check. It can still show events, confirm holds,
-//! and sell with strategies that take no lock, so the edge service uses it if no instance is ready.
+//! and sell with strategies that take no lock, so the box office uses it if no instance is ready.
 
 mod config;
 mod domain;

@@ -20,7 +20,7 @@ use crate::welcome;
 /// A ticket shop that demonstrates race conditions and how to prevent them
 ///
 /// Without a command, runs the whole shop in one process: two instances each of checkout, inventory and
-/// billing, a three-member lock cluster, a simulated payment gateway, and the front door (web page and API).
+/// billing, a three-member lock cluster, a simulated payment gateway, and the box office (web page and API).
 /// Prints `ready http://127.0.0.1:8080` once you can buy a ticket. Stop it with Ctrl-C; data is kept across
 /// restarts. If a default internal port is in use, the shop picks a free one and prints it.
 ///
@@ -161,7 +161,7 @@ pub(crate) async fn run_all(
         started = Shop::start_in(resources, stop.clone()) => started?,
     };
 
-    let purchase_instructions = welcome::first_purchase(&shop.front_door(), &shop.front_door()).await;
+    let purchase_instructions = welcome::first_purchase(&shop.box_office(), &shop.box_office()).await;
     announce!("{message}\n\n{purchase_instructions}\n");
     let _network_watcher =
         access.map(|access| AbortOnDropHandle::new(tokio::spawn(access.watch_network(public_url))));

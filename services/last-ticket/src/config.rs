@@ -18,7 +18,7 @@ use ticketing_types::{Strategy, default};
 pub struct Ports {
     /// Port for the web page and the API
     #[arg(long = "port", env = "PORT", value_name = "PORT", default_value = "8080")]
-    pub front_door: u16,
+    pub box_office: u16,
 
     /// Ports for the two checkout instances
     #[arg(
@@ -87,7 +87,7 @@ impl Ports {
         let mut ports = ports.into_iter();
         let mut next = || ports.next().expect("a port for each listener");
         Self {
-            front_door: next(),
+            box_office: next(),
             checkout: [next(), next()],
             inventory: [next(), next()],
             billing: [next(), next()],
@@ -100,7 +100,7 @@ impl Ports {
     /// Returns each flag with its ports.
     pub(crate) fn by_flag(&mut self) -> [(&'static str, &mut [u16]); 7] {
         [
-            ("--port", std::slice::from_mut(&mut self.front_door)),
+            ("--port", std::slice::from_mut(&mut self.box_office)),
             ("--checkout-ports", &mut self.checkout),
             ("--inventory-ports", &mut self.inventory),
             ("--billing-ports", &mut self.billing),
@@ -239,7 +239,7 @@ pub struct ShopConfig {
     #[command(flatten)]
     pub hosts: Hosts,
 
-    /// The presenter's token, which the front door then requires.
+    /// The presenter's token, which the box office then requires.
     #[command(flatten)]
     pub presenter: PresenterArgs,
 
@@ -266,7 +266,7 @@ impl ShopConfig {
     pub fn url_for_phones(&self) -> PublicUrl {
         match &self.public_url {
             Some(url) => PublicUrl::Fixed(url.clone()),
-            None if self.phones => PublicUrl::InNetwork(self.ports.front_door),
+            None if self.phones => PublicUrl::InNetwork(self.ports.box_office),
             None => PublicUrl::Unknown,
         }
     }
@@ -356,11 +356,11 @@ impl ShopConfig {
         }
     }
 
-    /// Returns the settings of the front door, the only component that may listen beyond 127.0.0.1.
+    /// Returns the settings of the box office, the only component that may listen beyond 127.0.0.1.
     pub(crate) fn boxoffice(&self) -> boxoffice::Config {
         let ip = if self.phones { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
         boxoffice::Config {
-            listen: (ip, self.ports.front_door).into(),
+            listen: (ip, self.ports.box_office).into(),
             hosts: self.hosts.clone(),
             presenter: self.presenter.clone(),
             page: self.page.clone(),

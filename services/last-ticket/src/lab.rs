@@ -32,8 +32,8 @@ fn start_shop(data_dir: PathBuf) -> BoxFuture<'static, anyhow::Result<Box<dyn Ow
 }
 
 impl OwnShop for Shop {
-    fn front_door(&self) -> String {
-        Shop::front_door(self)
+    fn box_office(&self) -> String {
+        Shop::box_office(self)
     }
 
     fn checkout_flags(&self) -> Vec<String> {

@@ -1,5 +1,5 @@
 //! The whole shop in one process: three services with two instances each, a lock cluster of three members, a
-//! payment gateway, and the front door (the edge service, which serves the page and the public API).
+//! payment gateway, and the box office (the page and the public API).
 //!
 //! Each component listens on its own port of 127.0.0.1 and calls the others through their HTTP APIs, as it
 //! would in its own process. To kill one individually, use Compose, or run the same code with
@@ -49,7 +49,7 @@ use crate::dedicated_thread::DedicatedThread;
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How much longer that wait lasts on a machine that is too busy.
 const BUSY_READY_TIMEOUT: Duration = Duration::from_secs(120);
-/// If the front door is not ready by then, a warning names the service that it is waiting for.
+/// If the box office is not ready by then, a warning names the service that it is waiting for.
 const SLOW_START_WARNING_AFTER: Duration = Duration::from_secs(3);
 /// How long a service may take to say why it is not ready. Its own checks time out earlier.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -70,7 +70,7 @@ pub struct Shop {
     nodes: Vec<HostedNode>,
     /// The running instances, each with its name for error messages.
     services: Vec<(&'static str, Running)>,
-    /// The threads of inventory and the front door, which end when dropped.
+    /// The threads of inventory and the box office, which end when dropped.
     threads: Vec<DedicatedThread>,
     resources: Resources,
 }
@@ -129,9 +129,9 @@ impl Shop {
         })
     }
 
-    /// The base URL of the front door.
-    pub fn front_door(&self) -> String {
-        format!("http://127.0.0.1:{}", self.resources.config.ports.front_door)
+    /// The base URL of the box office.
+    pub fn box_office(&self) -> String {
+        format!("http://127.0.0.1:{}", self.resources.config.ports.box_office)
     }
 
     /// Stops the shop within 7 s. In-flight requests may finish. The lock cluster stops last, because the
@@ -207,10 +207,10 @@ impl Shop {
 
     async fn start_services(&mut self, config: &ShopConfig) -> anyhow::Result<()> {
         // Other buyers wait while a request is in inventory's critical section. A dedicated thread keeps that
-        // request from queuing behind other tasks, which raises throughput with `raft`. The front door's
+        // request from queuing behind other tasks, which raises throughput with `raft`. The box office's
         // thread raises throughput once an event is sold out.
         let inventory = self.keep_thread(DedicatedThread::start("inventory")?);
-        let front_door = self.keep_thread(DedicatedThread::prioritizing_responses("front-door")?);
+        let box_office = self.keep_thread(DedicatedThread::prioritizing_responses("boxoffice")?);
         let main_runtime = Handle::current();
 
         let stop = || self.shutdown.clone();
@@ -227,7 +227,7 @@ impl Shop {
             ("billing-2", &main_runtime, billing::start(config.billing(1), stop_later())),
             (CHECKOUT_NAMES[0], &main_runtime, checkout::start(config.checkout(0), stop())),
             (CHECKOUT_NAMES[1], &main_runtime, checkout::start(config.checkout(1), stop())),
-            ("the front door", &front_door, boxoffice::start(config.boxoffice(), stop())),
+            ("the box office", &box_office, boxoffice::start(config.boxoffice(), stop())),
         ];
         for (name, runtime, startup) in startups {
             let result = runtime.spawn(startup).await?;
@@ -250,7 +250,7 @@ impl Shop {
         Mismatch::find([&all]).map_or(Ok(()), |mismatch| Err(mismatch.into()))
     }
 
-    /// Waits until the members and the front door are ready. Logs the cause if the front door is slow.
+    /// Waits until the members and the box office are ready. Logs the cause if the box office is slow.
     async fn wait_until_ready(&self, nodes: &[NodeConfig]) -> anyhow::Result<()> {
         // Wait for every member. Two are enough to sell, but the third may be about to exit because its peers
         // reject its data.
@@ -258,7 +258,7 @@ impl Shop {
             wait_patiently(&format!("http://{}", node.client_addr)).await?;
         }
 
-        if service_kit::ready::wait(&self.front_door(), SLOW_START_WARNING_AFTER).await.is_ok() {
+        if service_kit::ready::wait(&self.box_office(), SLOW_START_WARNING_AFTER).await.is_ok() {
             return Ok(());
         }
         if let Err(error) = self.check_services_ready().await {
@@ -268,7 +268,7 @@ impl Shop {
             );
         }
 
-        if let Err(error) = wait_patiently(&self.front_door()).await {
+        if let Err(error) = wait_patiently(&self.box_office()).await {
             // Prefer a service's own error, which is more specific.
             self.check_services_ready().await?;
             return Err(error);

@@ -65,7 +65,7 @@ fn main() -> ExitCode {
 
 /// Runs the command on a new tokio runtime, then flushes the telemetry.
 fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
-    // The all-in-one shop gives inventory and the front door dedicated threads, so it needs one worker fewer.
+    // The all-in-one shop gives inventory and the box office dedicated threads, so it needs one worker fewer.
     let is_whole_shop = !matches!(args.command, Some(Command::Service(_)));
     let cores = thread::available_parallelism()?.get();
     let default_threads = if is_whole_shop { (cores - 1).max(1) } else { cores };

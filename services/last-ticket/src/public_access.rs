@@ -15,7 +15,7 @@ use service_kit::Secret;
 /// How often the shop checks whether its machine has joined another network.
 const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The addresses of a front door that other machines or containers can reach.
+/// The addresses of a box office that other machines or containers can reach.
 pub(crate) struct PublicAccess {
     /// The address for phones.
     pub(crate) url: String,
@@ -38,7 +38,7 @@ impl PublicAccess {
             return Ok(None);
         };
 
-        let network_url = PublicUrl::InNetwork(config.ports.front_door);
+        let network_url = PublicUrl::InNetwork(config.ports.box_office);
         if !config.phones && network_url.current().as_ref() == Some(&url) {
             tracing::warn!("{url} is this machine, but the shop listens on 127.0.0.1 only: add --phones");
         }
@@ -48,8 +48,8 @@ impl PublicAccess {
         Ok(Some(Self { token_file, ..access }))
     }
 
-    /// Sets up public access to a standalone front door. Adds the URL and the link's secret to `config`.
-    pub(crate) fn for_front_door(url: String, config: &mut boxoffice::Config) -> Self {
+    /// Sets up public access to a standalone box office. Adds the URL and the link's secret to `config`.
+    pub(crate) fn for_box_office(url: String, config: &mut boxoffice::Config) -> Self {
         config.public_url = PublicUrl::Fixed(url.clone());
         Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code)
     }
@@ -73,7 +73,7 @@ impl PublicAccess {
     }
 
     /// Returns the presenter's lines for the startup message. `base_url` is where the presenter reaches the
-    /// front door.
+    /// box office.
     pub(crate) fn lines(&self, base_url: &str) -> Vec<(&'static str, String)> {
         let mut lines = vec![("for the presenter", format!("{base_url}/#{}", self.link_fragment))];
         if let Some(file) = &self.token_file {

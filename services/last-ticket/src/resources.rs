@@ -20,8 +20,8 @@ const LOCK_FILE: &str = "shop.lock";
 const PORTS_FILE: &str = "ports";
 /// Attempts to pick free ports. Another program may take one before the shop binds it.
 const ATTEMPTS_MAX: usize = 10;
-/// The flag for the port of the front door, which serves the page and the public API.
-const FRONT_DOOR_FLAG: &str = "--port";
+/// The flag for the port of the box office, which serves the page and the public API.
+const BOX_OFFICE_FLAG: &str = "--port";
 
 /// The data folder and the ports that a shop owns, with its settings. Dropping it releases them.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub struct Resources {
 
 impl Resources {
     /// Checks the strategy, locks the data folder, and binds all ports. `may_move` gets a flag, such as
-    /// `--gateway-port`, and returns whether its ports may be reassigned. The front door's port never is.
+    /// `--gateway-port`, and returns whether its ports may be reassigned. The box office's port never is.
     ///
     /// # Errors
     /// The shop cannot serve its strategy, another shop uses the folder, or a fixed port is in use.
@@ -47,9 +47,9 @@ impl Resources {
         let ports_file = config.data_dir.join(PORTS_FILE);
         let saved_text = fs::read_to_string(&ports_file).unwrap_or_default();
 
-        let front_door_ip = config.boxoffice().listen.ip();
+        let box_office_ip = config.boxoffice().listen.ip();
         let mut flags = config.ports.by_flag();
-        let may_move = |flag: &str| flag != FRONT_DOOR_FLAG && may_move(flag);
+        let may_move = |flag: &str| flag != BOX_OFFICE_FLAG && may_move(flag);
         // Reserve fixed ports first, because one of them may be another flag's default.
         flags.sort_by_key(|(flag, _)| may_move(flag));
 
@@ -57,7 +57,7 @@ impl Resources {
         let mut moved = Vec::new();
         for (flag, ports) in flags {
             if !may_move(flag) {
-                let ip = if flag == FRONT_DOOR_FLAG { front_door_ip } else { Ipv4Addr::LOCALHOST.into() };
+                let ip = if flag == BOX_OFFICE_FLAG { box_office_ip } else { Ipv4Addr::LOCALHOST.into() };
                 for port in ports {
                     let fixed = reserve_fixed(flag, (ip, *port).into(), &reserved)?;
                     // If the flag says 0, the OS has chosen the port.
@@ -139,7 +139,7 @@ fn reserve_fixed(
 
     ReservedPort::new(addr).map_err(|error| {
         let error = cannot_listen(addr, flag, error);
-        if flag != FRONT_DOOR_FLAG {
+        if flag != BOX_OFFICE_FLAG {
             return error;
         }
         let example = if addr.port() == 8081 { 8082 } else { 8081 };

@@ -29,8 +29,8 @@ pub(crate) enum Service {
     Checkout(Box<Hosting<checkout::Config>>),
     /// Run the simulated payment gateway
     Gateway(Box<Gateway>),
-    /// Run the front door (web page, public API and audit)
-    Boxoffice(Box<FrontDoor>),
+    /// Run the box office (web page, public API and audit)
+    Boxoffice(Box<BoxOffice>),
 }
 
 /// The flags of a card gateway in its own process.
@@ -43,9 +43,9 @@ pub(crate) struct Gateway {
     wait: WaitArgs,
 }
 
-/// The flags of a front door in its own process.
+/// The flags of a box office in its own process.
 #[derive(Debug, clap::Args)]
-pub(crate) struct FrontDoor {
+pub(crate) struct BoxOffice {
     #[command(flatten)]
     config: boxoffice::Config,
 
@@ -140,7 +140,7 @@ impl Service {
         }
     }
 
-    /// Returns the URL of the service's database, and how long to wait for its server. The front door has
+    /// Returns the URL of the service's database, and how long to wait for its server. The box office has
     /// none.
     pub(crate) fn database(&self) -> Option<(&str, Duration)> {
         let (service, wait) = match self {
@@ -159,7 +159,7 @@ impl Service {
             Self::Inventory(args) => &args.config.guard.cluster,
             Self::Billing(args) => &args.config.locks.cluster,
             Self::Checkout(args) => &args.config.locks.cluster,
-            // The gateway takes no locks, and the front door checks all its URLs.
+            // The gateway takes no locks, and the box office checks all its URLs.
             Self::Gateway(_) | Self::Boxoffice(_) => return Ok(()),
         };
         for url in cluster.lock_urls.iter().filter(|url| !url.trim().is_empty()) {
@@ -176,7 +176,7 @@ impl Service {
     /// Starts the embedded member, if any, and then the service. Returns once both have stopped.
     async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let service_shutdown = shutdown.clone();
-        // Only a front door sets these.
+        // Only a box office sets these.
         let mut access = None;
         let mut presenter_url = None;
 
@@ -204,8 +204,8 @@ impl Service {
             }
             Self::Gateway(args) => (None, card_gateway::start(args.config, service_shutdown)),
             Self::Boxoffice(args) => {
-                let FrontDoor { mut config, public_url, local_url } = *args;
-                access = public_url.map(|url| PublicAccess::for_front_door(url, &mut config));
+                let BoxOffice { mut config, public_url, local_url } = *args;
+                access = public_url.map(|url| PublicAccess::for_box_office(url, &mut config));
                 presenter_url = local_url;
                 require_token_if_exposed(&mut config);
                 (None, boxoffice::start(config, service_shutdown))
@@ -249,7 +249,7 @@ impl HostArgs {
     }
 }
 
-/// Prints the startup message, and waits for the service to stop. A front door with public `access` delays
+/// Prints the startup message, and waits for the service to stop. A box office with public `access` delays
 /// its message until the whole shop is ready.
 async fn announce_and_join(
     running: Running,
@@ -266,7 +266,7 @@ async fn announce_and_join(
     running.join().await
 }
 
-/// Generates and prints a presenter's token if the front door has none and is reachable from the network.
+/// Generates and prints a presenter's token if the box office has none and is reachable from the network.
 /// Otherwise anyone there could create events.
 fn require_token_if_exposed(config: &mut boxoffice::Config) {
     let token = &mut config.presenter.presenter_token;

@@ -10,7 +10,7 @@ use service_kit::input::without_password;
 use crate::public_access::PublicAccess;
 use crate::variables::Variables;
 
-/// How often a standalone front door logs which services it is still waiting for.
+/// How often a standalone box office logs which services it is still waiting for.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(30);
 const COMPOSE_LOGS: &str = "with Compose: docker compose logs -f $(docker compose config --services)";
 
@@ -20,7 +20,7 @@ pub(crate) fn shop_message(
     access: Option<&PublicAccess>,
     variables: &Variables,
 ) -> String {
-    let base_url = format!("http://127.0.0.1:{}", resources.config.ports.front_door);
+    let base_url = format!("http://127.0.0.1:{}", resources.config.ports.box_office);
     // Cargo sets this variable for a program that it runs.
     let loadtest =
         if std::env::var_os("CARGO").is_some() { "cargo run --bin loadtest --" } else { "loadtest" };
@@ -54,7 +54,7 @@ pub(crate) fn shop_message(
     format!("ready {base_url}\n\n{}", format_table(&lines))
 }
 
-/// Prints the startup message once the front door at `addr` is ready. The presenter's links use `local_url`,
+/// Prints the startup message once the box office at `addr` is ready. The presenter's links use `local_url`,
 /// if given.
 pub(crate) async fn print_when_ready(addr: SocketAddr, access: PublicAccess, local_url: Option<String>) {
     let own_url = format!("http://{}", boxoffice::reachable(addr));
@@ -85,7 +85,7 @@ pub(crate) fn data_location(config: &ShopConfig, variables: &Variables) -> Strin
     }
 }
 
-/// Returns instructions for buying a ticket at `base_url`. This process reaches that front door at `own_url`.
+/// Returns instructions for buying a ticket at `base_url`. This process reaches that box office at `own_url`.
 pub(crate) async fn first_purchase(own_url: &str, base_url: &str) -> String {
     let command = boxoffice::first_purchase(own_url, base_url).await;
     format!(

@@ -77,7 +77,7 @@ impl Harness {
                 pager.note(localize(words::STARTING));
                 let dir = tempfile::tempdir().context("cannot create a temporary folder")?;
                 let shop = start_shop(dir.path().to_owned()).await?;
-                let url = shop.front_door();
+                let url = shop.box_office();
                 own_shop = Some((shop, dir));
                 Shop::new(&url)?
             }
@@ -117,7 +117,7 @@ impl Harness {
         }
     }
 
-    /// Runs a round of 100 concurrent buyers for 10 seats. The front door runs it, so that its page shows it.
+    /// Runs a round of 100 concurrent buyers for 10 seats. The box office runs it, so that its page shows it.
     pub(crate) async fn run_round(&self, strategy: Strategy) -> anyhow::Result<RoundReport> {
         let body = json!({
             "strategy": strategy, "charge_strategy": SAME_CHARGE_STRATEGY,

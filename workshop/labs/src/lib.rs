@@ -88,7 +88,7 @@ pub struct LabArgs {
     #[arg(long, env = "LAB_TARGET", hide_env_values = true, value_name = "URL")]
     target: Option<String>,
 
-    /// The presenter's token of that front door.
+    /// The presenter's token of that box office.
     #[command(flatten)]
     presenter: PresenterArgs,
 

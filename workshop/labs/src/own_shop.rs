@@ -12,8 +12,8 @@ pub type StartShop = fn(PathBuf) -> BoxFuture<'static, anyhow::Result<Box<dyn Ow
 
 /// A running shop that belongs to one lab.
 pub trait OwnShop: Send + Sync {
-    /// Returns the base URL of its front door (the edge service).
-    fn front_door(&self) -> String;
+    /// Returns the base URL of its box office.
+    fn box_office(&self) -> String;
 
     /// Returns the flags with which `last-ticket checkout` becomes one more instance of this shop.
     fn checkout_flags(&self) -> Vec<String>;

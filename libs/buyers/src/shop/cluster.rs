@@ -1,7 +1,7 @@
 //! Reads the lock cluster's state, partitions ("cuts off") a member, and delays messages between members.
 //!
 //! A partition must not outlive the load test, even if that is killed. So a fault can be tied to an open
-//! stream ([`FaultOwner`]): the shop's edge service, the *front door*, removes it after the stream closes.
+//! stream ([`FaultOwner`]): the box office removes it after the stream closes.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::{REQUEST_TIMEOUT, Shop, ShopError};
 const STREAM_UNAVAILABLE: &str =
     "GET /v1/stream does not work, and the shop keeps a member partitioned only while it is open";
 
-/// The lock cluster, as the front door last saw it.
+/// The lock cluster, as the box office last saw it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Cluster {
@@ -23,7 +23,7 @@ pub(crate) struct Cluster {
     pub(crate) voters: usize,
     /// The leader and the voters that respond to it.
     pub(crate) connected_ids: Vec<u64>,
-    /// The members that the front door knows. Only their number matters here.
+    /// The members that the box office knows. Only their number matters here.
     pub(crate) nodes: Vec<IgnoredAny>,
 }
 
@@ -34,7 +34,7 @@ impl Cluster {
     }
 }
 
-/// An open stream to the front door that owns injected faults. They end 5 seconds after it is dropped.
+/// An open stream to the box office that owns injected faults. They end 5 seconds after it is dropped.
 #[derive(Debug)]
 pub struct FaultOwner {
     /// Ties a fault to the stream: both requests send it as their `page` parameter.
@@ -46,7 +46,7 @@ impl Shop {
     /// The fault point of [`Shop::delay_members`]. [`Shop::disarm`] ends the delay.
     pub const ROUND_TRIP: &'static str = "raft.round-trip";
 
-    /// Returns the lock cluster's state from the front door's next poll, not from its cache.
+    /// Returns the lock cluster's state from the box office's next poll, not from its cache.
     pub(crate) async fn cluster(&self) -> Result<Cluster, ShopError> {
         #[derive(Deserialize)]
         struct Topology {
@@ -57,7 +57,7 @@ impl Shop {
         Ok(topology.cluster)
     }
 
-    /// Returns the leader, as the front door last saw it.
+    /// Returns the leader, as the box office last saw it.
     pub async fn leader(&self) -> Result<Option<u64>, ShopError> {
         Ok(self.topology().await?["cluster"]["leader"].as_u64())
     }

@@ -1,4 +1,4 @@
-//! Load shedding helpers for checkout and the front door: computes `Retry-After`, and logs overloads.
+//! Load shedding helpers for checkout and the box office: computes `Retry-After`, and logs overloads.
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 //! database is down must not be restarted for it, but should receive no requests.
 //!
 //! A service stays ready if it cannot reach one that it calls, because it can still serve reads and finish
-//! purchases later. But it adds a `cannot_reach` field, so that the front door does not report the shop as
+//! purchases later. But it adds a `cannot_reach` field, so that the box office does not report the shop as
 //! ready.
 
 use std::{

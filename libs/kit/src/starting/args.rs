@@ -132,7 +132,7 @@ impl LockArgs {
     }
 }
 
-/// The presenter's token: the front door requires it, and programs that work for the presenter send it.
+/// The presenter's token: the box office requires it, and programs that work for the presenter send it.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PresenterArgs {
     /// File containing the presenter's token, or env:NAME to read it from a variable. The token authorizes

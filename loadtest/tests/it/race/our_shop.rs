@@ -29,14 +29,14 @@ async fn our_shop_is_overcharged_with_fresh_payment_keys_and_passes_with_stable_
     for (keys, expected_status, message) in cases {
         let price = json!({ "amount_minor": 4900, "currency": "EUR" });
         let event = json!({ "id": keys, "name": keys, "capacity": 10, "price": price });
-        let request = testkit::http_client().post(format!("{}/v1/events", shop.front_door_url)).json(&event);
+        let request = testkit::http_client().post(format!("{}/v1/events", shop.box_office_url)).json(&event);
         request.send().await.unwrap().error_for_status().unwrap();
 
         let body =
             json!({ "buyer": "{buyer}", "card": "card_ok", "items": [{ "event_id": keys, "quantity": 1 }] });
         let args = format!(
             "race {}/v1/purchases --seats 10 -d {body} -H Payment-Key:{keys} --payment-proxy {port}={}",
-            shop.front_door_url, shop.gateway_url
+            shop.box_office_url, shop.gateway_url
         );
         let count_command = format!("{} charges.py", python.display());
         let (status, output) = run(command(&args, folder).args(["--charges-command", &count_command])).await;

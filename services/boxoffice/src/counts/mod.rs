@@ -1,6 +1,6 @@
 //! The metrics of the whole shop: sold and oversold seats, double charges, and pending purchases.
 //!
-//! An instance that oversells does not notice it, so it cannot count it. The front door therefore asks the
+//! An instance that oversells does not notice it, so it cannot count it. The box office therefore asks the
 //! services to count in their databases when its `/metrics` is read (decision 0033). `cache.rs` limits how
 //! often this happens, and `domain/counts.rs` turns the responses into metrics.
 
@@ -95,7 +95,7 @@ async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError>
     Ok(counts::cards_charged_twice(&purchases, &charges))
 }
 
-/// Sends one call of a count, which may take longer than the front door's other calls.
+/// Sends one call of a count, which may take longer than the box office's other calls.
 async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
     Ok(call.timeout(COUNT_TIMEOUT).response_len_max(RECORDS_LEN_MAX).send().await?.body)
 }

@@ -1,4 +1,4 @@
-//! The public port's access policy: who may call each route of the front door.
+//! The public port's access policy: who may call each route of the box office.
 //!
 //! The *presenter* is the person who controls the shop, and proves that with a secret token. If the shop has
 //! no token, any direct call from this machine is the presenter's. Everyone else is a *guest*.
@@ -18,7 +18,7 @@ use crate::public_url::is_loopback;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Anyone,
-    /// Requests with the presenter's token. If the front door has none, those that pass [`is_local`].
+    /// Requests with the presenter's token. If the box office has none, those that pass [`is_local`].
     Presenter,
 }
 

@@ -1,5 +1,5 @@
-//! The business logic of the front door (the shop's edge service). Nothing here does I/O: the handlers and
-//! workers fetch the data, and pass it in.
+//! The business logic of the box office. Nothing here does I/O: the handlers and workers fetch the data, and
+//! pass it in.
 
 pub(crate) mod access_policy;
 pub(crate) mod audit;

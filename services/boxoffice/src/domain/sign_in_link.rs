@@ -12,7 +12,7 @@ use service_kit::{Secret, bearer};
 /// How long the link is valid after startup.
 const LIFETIME: Duration = Duration::from_secs(60 * 60);
 
-/// A front door's single-use sign-in link.
+/// A box office's single-use sign-in link.
 pub(crate) struct SignInLink {
     /// The one-time code in the URL.
     code: Secret,

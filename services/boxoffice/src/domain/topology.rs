@@ -1,6 +1,6 @@
 //! The instances and their health, as served by `GET /v1/topology`. Also selects the locks for the page.
 //!
-//! The prober (`workers/prober.rs`) fills in these views, and the front door derives its own readiness from
+//! The prober (`workers/prober.rs`) fills in these views, and the box office derives its own readiness from
 //! them. A *node* in the code is a member of the lock cluster, which runs Raft.
 
 use std::cmp::Reverse;

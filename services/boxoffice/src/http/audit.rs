@@ -114,7 +114,7 @@ pub(super) async fn statements(
     crate::statements::read(&state.services, &event_id).await.map(Json)
 }
 
-/// Repeats an audit until its report is final, `wait` has elapsed, or the front door shuts down.
+/// Repeats an audit until its report is final, `wait` has elapsed, or the box office shuts down.
 async fn poll_until_final<R, F: Future<Output = Result<R, Problem>>>(
     state: &AppState,
     wait: Option<Wait>,

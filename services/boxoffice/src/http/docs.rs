@@ -13,7 +13,7 @@ use super::page::JAVASCRIPT_MEDIA_TYPE;
 use crate::domain::problems::explain;
 use crate::state::AppState;
 
-/// Swagger UI: `/docs/` to try the front door, and `/docs/services/` to read about the services behind it.
+/// Swagger UI: `/docs/` to try the box office, and `/docs/services/` to read about the services behind it.
 pub(super) fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
     let services_config = Config::new([
         Url::new("checkout", "/openapi/checkout.json"),

@@ -44,7 +44,7 @@ struct MemberRoundTrip {
     round_trip_ms: Option<f64>,
 }
 
-/// The part of a list's query that the front door checks. The member checks the rest.
+/// The part of a list's query that the box office checks. The member checks the rest.
 #[derive(Deserialize)]
 pub(super) struct ListQuery {
     #[serde(default)]

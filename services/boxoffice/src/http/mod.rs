@@ -1,4 +1,4 @@
-//! The routes of the front door (the edge service): its own, and those that it proxies to the services.
+//! The routes of the box office: its own, and those that it proxies to the services.
 
 mod audit;
 mod breakpoints;

@@ -1,4 +1,4 @@
-//! The OpenAPI document of the front door.
+//! The OpenAPI document of the box office.
 //!
 //! Each handler describes its own route. This module adds the shared parts: which routes need the token
 //! (`domain/access_policy.rs`), the errors that any request can get, and the routes that every service has.
@@ -34,7 +34,7 @@ const PRESENTER_SCHEME: &str = "presenter";
             and retry with the same key, unless the error is marked `permanent`. Most rejections are stored \
             under their key, so use a new key after fixing the cause. The response header `Ignored-Input` \
             lists unknown parameters and fields.\n\n\
-            The services behind the front door have [their own documents](/docs/services/)."
+            The services behind the box office have [their own documents](/docs/services/)."
     ),
     tags(
         (name = "events", description = "Events and their stock"),
@@ -171,9 +171,9 @@ fn add_errors(operation: &mut Operation) {
 /// Describes the routes that [`service_kit::HttpService`] adds.
 fn add_health_routes(document: &mut OpenApi) {
     for (name, summary, media_type) in [
-        ("healthz", "Check liveness: the front door is running.", "application/json"),
+        ("healthz", "Check liveness: the box office is running.", "application/json"),
         ("readyz", "Check readiness: the shop can sell tickets.", "application/json"),
-        ("metrics", "Get the front door's Prometheus metrics.", "text/plain"),
+        ("metrics", "Get the box office's Prometheus metrics.", "text/plain"),
     ] {
         let response = ResponseBuilder::new().description("OK").content(media_type, Content::default());
         let operation =

@@ -1,4 +1,4 @@
-//! Determines the origin at which a client reached the front door. The examples in errors and in the OpenAPI
+//! Determines the origin at which a client reached the box office. The examples in errors and in the OpenAPI
 //! document use it, so they also work behind a tunnel or a remapped Docker port.
 
 use axum::Router;

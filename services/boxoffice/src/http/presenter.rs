@@ -59,7 +59,7 @@ struct SignedIn {
 
 /// Exchange a sign-in code for the presenter's token.
 ///
-/// The code follows `#code=` in the presenter's link. It works once, within an hour of the front door's
+/// The code follows `#code=` in the presenter's link. It works once, within an hour of the box office's
 /// startup.
 #[utoipa::path(
     post, path = "/v1/sign-in", tag = "page", security(("link" = [])),

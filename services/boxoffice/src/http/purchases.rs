@@ -45,7 +45,7 @@ pub(super) async fn buy(
     State(stage): State<Stage>,
     request: Request,
 ) -> Result<Response, Problem> {
-    // Each instance protects its own sales, but only the front door sees all instances of checkout.
+    // Each instance protects its own sales, but only the box office sees all instances of checkout.
     if let Some(mismatch) = state.topology.borrow().database_mismatch.clone() {
         return Err(mismatch.into());
     }

@@ -2,7 +2,7 @@
 //!
 //! Checkout exempts these requests from its admission control, but each costs CPU time. Hundreds of them
 //! would fill its scheduler's run queue, and a real purchase would wait behind them at each of its steps. So
-//! they wait here in the front door, where waiting uses no CPU time.
+//! they wait here in the box office, where waiting uses no CPU time.
 
 use std::collections::HashMap;
 use std::time::Duration;

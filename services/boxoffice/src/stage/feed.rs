@@ -24,7 +24,7 @@ pub(crate) struct LastSent {
     next_sale: u64,
 }
 
-/// Sends changes to all streams until the front door stops.
+/// Sends changes to all streams until the box office stops.
 pub(crate) async fn run(stage: Stage) {
     let sent = &Mutex::new(LastSent::default());
     let stage = &stage;

@@ -1,4 +1,4 @@
-//! The *stage*: the part of the front door that exists only for talks and workshops.
+//! The *stage*: the part of the box office that exists only for talks and workshops.
 //!
 //! The presenter shows the shop on a web page, and the audience joins with phones. The stage keeps
 //! what they see. An ordinary purchase calls it in three places:
@@ -7,7 +7,7 @@
 //! 2. [`room_strategies`] chooses the strategies for a *room*: an event that is sold to the phones.
 //! 3. [`Stage::show_sale`] shows the completed purchase on the page.
 //!
-//! The rest of the front door uses only what this file exports. `domain/mod.rs` lists all parts.
+//! The rest of the box office uses only what this file exports. `domain/mod.rs` lists all parts.
 
 mod domain;
 mod feed;

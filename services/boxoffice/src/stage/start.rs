@@ -1,4 +1,4 @@
-//! Starts the background tasks of the stage, the front door's support for talks and workshops.
+//! Starts the background tasks of the stage, the box office's support for talks and workshops.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -14,14 +14,14 @@ const ROUND_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 const ROOM_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Stage {
-    /// Starts the tasks, and adds them to the front door, whose shutdown then waits for them.
-    pub(crate) fn start_workers(self, front_door: Running) -> Running {
+    /// Starts the tasks, and adds them to the box office, whose shutdown then waits for them.
+    pub(crate) fn start_workers(self, box_office: Running) -> Running {
         let feed = tokio::spawn(feed::run(self.clone()));
         let scenes = tokio::spawn(self.clone().run_scenes());
         let room = tokio::spawn(self.clone().follow_room());
         let faults = tokio::spawn(self.clone().disarm_abandoned_faults());
         let drain_rounds = async move { self.rounds.tasks.drain(ROUND_DRAIN_TIMEOUT).await };
-        front_door.also(feed).also(scenes).also(room).also(faults).finally(drain_rounds)
+        box_office.also(feed).also(scenes).also(room).also(faults).finally(drain_rounds)
     }
 
     /// Drives the purchases that the presenter runs step by step.

@@ -1,4 +1,4 @@
-//! The shared state of the stage, the front door's support for talks and workshops. A *page* is a browser tab
+//! The shared state of the stage, the box office's support for talks and workshops. A *page* is a browser tab
 //! that follows this state through an event stream.
 
 use std::ops::Deref;
@@ -32,7 +32,7 @@ const FEED_LAG_MAX: usize = 16;
 pub(crate) struct Stage(Arc<Inner>);
 
 pub(crate) struct Inner {
-    /// The services behind the front door, and their health.
+    /// The services behind the box office, and their health.
     pub(super) app: AppState,
     /// The recent load tests.
     pub(super) rounds: Rounds,
@@ -67,7 +67,7 @@ impl Deref for Stage {
 }
 
 impl Stage {
-    /// Creates an empty stage. The buyers of its rounds buy from `shop`, which is this front door.
+    /// Creates an empty stage. The buyers of its rounds buy from `shop`, which is this box office.
     pub(crate) fn new(app: AppState, shop: Shop) -> Self {
         let sales = Sales::default();
         Self(Arc::new(Inner {

@@ -1,4 +1,4 @@
-//! [`Backend`]: one target of the front door's load balancer. It adds a count of in-flight requests to an
+//! [`Backend`]: one target of the box office's load balancer. It adds a count of in-flight requests to an
 //! [`Instance`], so that the least busy one can be chosen.
 
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use ticketing_types::header::{
     PAYMENT_KEY, TRACEPARENT,
 };
 
-/// Request headers that the services read. The others are for this connection or for the front door.
+/// Request headers that the services read. The others are for this connection or for the box office.
 const REQUEST_HEADERS: [&str; 8] = [
     "content-type",
     IDEMPOTENCY_KEY,

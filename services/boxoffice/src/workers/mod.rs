@@ -1,3 +1,3 @@
-//! The front door's background tasks. Those for talks and workshops are in `stage/workers`.
+//! The box office's background tasks. Those for talks and workshops are in `stage/workers`.
 
 pub(crate) mod prober;

@@ -25,7 +25,7 @@ use crate::upstream::{Backend, Upstream};
 
 const MEMBER_TIMEOUT: Duration = Duration::from_millis(2500);
 
-/// Probes until the front door stops.
+/// Probes until the box office stops.
 pub(crate) async fn run(state: AppState, interval: Duration) {
     let state = &state;
     let unchecked_view =
@@ -86,7 +86,7 @@ fn instance_view(node: &Backend, http_status: Option<StatusCode>) -> InstanceVie
     if http_status != Some(StatusCode::UNAUTHORIZED) {
         return node.view();
     }
-    let detail = "it rejected the front door's token: check LOCK_CLIENT_TOKEN".to_owned();
+    let detail = "it rejected the box office's token: check LOCK_CLIENT_TOKEN".to_owned();
     InstanceView { health: Health::Unready, detail: Some(detail), ..node.view() }
 }
 

@@ -10,7 +10,7 @@ use axum::{Json, Router};
 use boxoffice::Config;
 use serde_json::{Value, json};
 
-use crate::stub::{FrontDoor, Stub, config, unreachable_url};
+use crate::stub::{BoxOffice, Stub, config, unreachable_url};
 
 const TIMESTAMP: &str = "2026-11-30T12:00:00Z";
 
@@ -137,13 +137,13 @@ fn gateway(captures: i64) -> Stub {
     Stub::start(Router::new().route("/v1/ledger/lookup", post(handler)))
 }
 
-async fn start_front_door(
+async fn start_box_office(
     inventory: &Stub,
     checkout: &Stub,
     billing: &Stub,
     gateway_url: String,
-) -> FrontDoor {
-    FrontDoor::start(Config {
+) -> BoxOffice {
+    BoxOffice::start(Config {
         inventory_urls: vec![inventory.url()],
         checkout_urls: vec![checkout.url()],
         billing_urls: vec![billing.url()],
@@ -159,9 +159,9 @@ async fn records_that_agree_pass() {
     let checkout = checkout();
     let billing = billing();
     let gateway = gateway(1);
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
-    let report = door.get_json("/v1/audit/gala").await;
+    let report = office.get_json("/v1/audit/gala").await;
     assert_eq!(report["verdict"], "pass", "{report:#}");
     assert_eq!(report["sold"], 1);
     assert_eq!(report["charged"], 1);
@@ -169,7 +169,7 @@ async fn records_that_agree_pass() {
     assert_eq!(report["invariants"]["I2"]["detail"], "1 of 1 seat sold, all to finished purchases");
 
     // The stubs cannot list their ids.
-    assert_eq!(door.get_json("/v1/audit").await["verdict"], "unknown");
+    assert_eq!(office.get_json("/v1/audit").await["verdict"], "unknown");
 }
 
 #[tokio::test]
@@ -180,11 +180,11 @@ async fn records_may_be_larger_than_other_responses() {
     let inventory = inventory();
     let billing = billing();
     let gateway = gateway(1);
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
-    assert_eq!(door.get_json("/v1/audit/gala").await["verdict"], "pass");
+    assert_eq!(office.get_json("/v1/audit/gala").await["verdict"], "pass");
 
-    let forwarded = testkit::send(testkit::http_client().get(door.url("/v1/purchases/p-1"))).await;
+    let forwarded = testkit::send(testkit::http_client().get(office.url("/v1/purchases/p-1"))).await;
     let problem = forwarded.body.to_string();
     assert!(problem.contains("outcome-unknown") && problem.contains("limit of 4 MiB"), "{problem}");
 }
@@ -195,9 +195,9 @@ async fn a_second_capture_in_the_ledger_alone_is_found() {
     let checkout = checkout();
     let billing = billing();
     let gateway = gateway(2);
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
-    let report = door.get_json("/v1/audit/gala").await;
+    let report = office.get_json("/v1/audit/gala").await;
     assert_eq!(report["double_charged"], 1);
     assert_eq!(report["invariants"]["I3"]["verdict"], "fail");
     assert_eq!(report["verdict"], "fail");
@@ -208,9 +208,9 @@ async fn an_unreachable_ledger_makes_the_payment_invariants_unknown() {
     let inventory = inventory();
     let checkout = checkout();
     let billing = billing();
-    let door = start_front_door(&inventory, &checkout, &billing, unreachable_url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, unreachable_url()).await;
 
-    let report = door.get_json("/v1/audit/gala").await;
+    let report = office.get_json("/v1/audit/gala").await;
     assert_eq!(report["verdict"], "unknown", "{report:#}");
     assert_eq!(report["invariants"]["I1"]["verdict"], "pass");
     assert_eq!(report["invariants"]["I3"]["verdict"], "unknown");
@@ -222,9 +222,9 @@ async fn the_404_of_a_proxy_does_not_say_that_inventory_has_lost_the_event() {
     let checkout = checkout();
     let billing = billing();
     let gateway = gateway(1);
-    let door = start_front_door(&proxy, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&proxy, &checkout, &billing, gateway.url()).await;
 
-    assert_eq!(door.get_json("/v1/audit/gala").await["verdict"], "unknown");
+    assert_eq!(office.get_json("/v1/audit/gala").await["verdict"], "unknown");
 }
 
 #[tokio::test]
@@ -233,13 +233,13 @@ async fn an_unknown_event_is_404() {
     let checkout = checkout();
     let billing = billing();
     let gateway = gateway(1);
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
-    let response = door.get("/v1/audit/nothing").await;
+    let response = office.get("/v1/audit/nothing").await;
     assert_eq!(response.status(), 404);
     let problem: Value = response.json().await.expect("a problem");
     assert_eq!(problem["type"], "/problems/event-not-found");
-    assert_eq!(door.get("/v1/audit/NOT-AN-ID").await.status(), 400);
+    assert_eq!(office.get("/v1/audit/NOT-AN-ID").await.status(), 400);
 }
 
 #[tokio::test]
@@ -274,9 +274,9 @@ async fn payments_are_looked_up_a_thousand_at_a_time() {
     };
     let billing = Stub::start(Router::new().route("/v1/audit-records", post(records)));
     let inventory = inventory();
-    let door = start_front_door(&inventory, &checkout, &billing, unreachable_url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, unreachable_url()).await;
 
-    door.get_json("/v1/audit/gala").await;
+    office.get_json("/v1/audit/gala").await;
     // 2,500 purchases need three batches.
     assert_eq!(lookups.load(Relaxed), 3);
 }
@@ -317,9 +317,9 @@ async fn findings_reveal_no_purchase_id_or_idempotency_key() {
     let gateway = Stub::start(gateway);
     let inventory = inventory();
     let billing = billing();
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
-    let report = door.get_json("/v1/audit/gala").await;
+    let report = office.get_json("/v1/audit/gala").await;
     assert_eq!(report["invariants"]["I3"]["verdict"], "fail", "{report:#}");
 
     // The finding shows only the end of the id.
@@ -342,18 +342,18 @@ async fn an_audit_waits_for_a_pending_purchase_as_long_as_it_is_asked_to() {
     let inventory = inventory();
     let billing = billing();
     let gateway = gateway(1);
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
-    assert_eq!(door.get_json("/v1/audit/gala").await["verdict"], "unknown");
+    assert_eq!(office.get_json("/v1/audit/gala").await["verdict"], "unknown");
     assert_eq!(checkout.count("GET /v1/audit-records"), 1);
-    assert_eq!(door.get_json("/v1/audit/gala?wait=0.1s").await["verdict"], "unknown");
+    assert_eq!(office.get_json("/v1/audit/gala?wait=0.1s").await["verdict"], "unknown");
 
     pending_reads.store(2, Relaxed);
-    assert_eq!(door.get_json("/v1/audit/gala?wait=1m30s").await["verdict"], "pass");
+    assert_eq!(office.get_json("/v1/audit/gala?wait=1m30s").await["verdict"], "pass");
 
     // Invalid waits are rejected.
     for (wait, cause) in [("5", "with a unit"), ("121s", "the limit is 120s")] {
-        let problem = door.get_json(&format!("/v1/audit/gala?wait={wait}")).await;
+        let problem = office.get_json(&format!("/v1/audit/gala?wait={wait}")).await;
         assert_eq!(problem["errors"][0]["pointer"], "/wait", "{problem}");
         assert!(problem["detail"].to_string().contains(cause), "{problem}");
     }
@@ -372,12 +372,12 @@ async fn a_purchase_between_two_reads_counts_as_pending() {
     let inventory = inventory();
     let billing = billing();
     let gateway = gateway(1);
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
-    let report = door.get_json("/v1/audit/gala").await;
+    let report = office.get_json("/v1/audit/gala").await;
     assert_eq!(report["verdict"], "unknown", "{report:#}");
     assert_eq!(report["purchases"]["pending"], 1, "{report:#}");
-    assert_eq!(door.get_json("/v1/audit/gala").await["verdict"], "pass");
+    assert_eq!(office.get_json("/v1/audit/gala").await["verdict"], "pass");
     assert_eq!(checkout.count("GET /v1/audit-records"), 3, "an audit that passes reads once");
 }
 
@@ -387,10 +387,10 @@ async fn an_event_that_inventory_has_lost_fails() {
     let checkout = checkout();
     let billing = billing();
     let gateway = gateway(1);
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
     // Checkout reports a purchase for this event, but inventory knows only `gala`.
-    let report = door.get_json("/v1/audit/lost").await;
+    let report = office.get_json("/v1/audit/lost").await;
     assert_eq!(report["verdict"], "fail", "{report:#}");
     assert_eq!(
         report["invariants"]["I11"]["detail"],
@@ -413,9 +413,9 @@ async fn the_audit_of_the_shop_searches_all_carts_only_for_an_event_whose_list_i
     );
     let no_ids = json!({"event_ids": [], "purchase_ids": [], "conflicts": []});
     let others = Stub::start(Router::new().route("/v1/audit-ids", get(async move || Json(no_ids))));
-    let door = start_front_door(&others, &checkout, &others, others.url()).await;
+    let office = start_box_office(&others, &checkout, &others, others.url()).await;
 
-    assert_eq!(door.get_json("/v1/audit").await["events"], 3);
+    assert_eq!(office.get_json("/v1/audit").await["events"], 3);
     let requests = checkout.requests();
     let reads: Vec<_> =
         requests.iter().filter_map(|request| request.line.strip_prefix("GET /v1/audit-records/")).collect();
@@ -433,7 +433,7 @@ async fn an_audit_waits_longer_for_an_events_records_than_other_calls_do() {
     let inventory = inventory();
     let billing = billing();
     let gateway = gateway(1);
-    let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
+    let office = start_box_office(&inventory, &checkout, &billing, gateway.url()).await;
 
-    assert_eq!(door.get_json("/v1/audit/gala").await["verdict"], "pass");
+    assert_eq!(office.get_json("/v1/audit/gala").await["verdict"], "pass");
 }

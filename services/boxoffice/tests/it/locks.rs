@@ -1,4 +1,4 @@
-//! Tests reading a lock through the front door, which must find the lock cluster's leader and hide session
+//! Tests reading a lock through the box office, which must find the lock cluster's leader and hide session
 //! ids.
 
 use axum::http::StatusCode;
@@ -8,7 +8,7 @@ use boxoffice::Config;
 use serde_json::json;
 use service_kit::Problem;
 
-use crate::stub::{FrontDoor, Stub, config, lock_args, unreachable_url};
+use crate::stub::{BoxOffice, Stub, config, lock_args, unreachable_url};
 
 #[tokio::test]
 async fn the_locks_come_from_whichever_node_leads_and_have_no_session_ids() {
@@ -21,16 +21,16 @@ async fn the_locks_come_from_whichever_node_leads_and_have_no_session_ids() {
     let lock = json!({"name": "event/gala", "holder": holder, "waiters": [], "waiters_total": 0});
     let leader = Stub::start(Router::new().route("/v1/locks/event/gala", get(async move || Json(lock))));
 
-    let door = FrontDoor::start(Config {
+    let office = BoxOffice::start(Config {
         cluster: lock_args(vec![unreachable_url(), follower.url(), leader.url()]),
         ..config()
     })
     .await;
 
-    let lock = door.get_json("/v1/locks/event/gala").await;
+    let lock = office.get_json("/v1/locks/event/gala").await;
     assert_eq!(lock["holder"]["fencing_token"], 7, "{lock}");
     assert!(!lock.to_string().contains("secret"), "{lock}");
 
     leader.stop().await;
-    assert_eq!(door.get_json("/v1/locks/event/gala").await["type"], "/problems/lock-cluster-unavailable");
+    assert_eq!(office.get_json("/v1/locks/event/gala").await["type"], "/problems/lock-cluster-unavailable");
 }

@@ -1,4 +1,4 @@
-//! Tests of the front door (the shop's edge service), with stubs in place of the services behind it.
+//! Tests of the box office, with stubs in place of the services behind it.
 
 mod audience;
 mod audit;

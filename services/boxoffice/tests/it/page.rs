@@ -1,4 +1,4 @@
-//! Tests how the front door serves the web page, its assets and the API documentation.
+//! Tests how the box office serves the web page, its assets and the API documentation.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use service_kit::{PresenterArgs, Secret};
 use ticketing_types::Strategy;
 
-use crate::stub::{FrontDoor, Stub, config};
+use crate::stub::{BoxOffice, Stub, config};
 
 #[tokio::test]
 async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
     let presenter = PresenterArgs { presenter_token: Secret::new("no page needs this") };
-    let door = FrontDoor::start(Config { presenter, ..config() }).await;
+    let office = BoxOffice::start(Config { presenter, ..config() }).await;
 
     // Crawl the site from its entry points.
     let mut to_visit = ["/", "/notes", "/explore", "/buy"].map(str::to_owned).to_vec();
@@ -21,7 +21,7 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
         if !seen.insert(path.clone()) {
             continue;
         }
-        let response = door.get(&path).await;
+        let response = office.get(&path).await;
         assert_eq!(response.status(), 200, "{path}");
         let policy = response.headers()["content-security-policy"].to_str().expect("text").to_owned();
         assert!(policy.starts_with("default-src 'none'; script-src 'self'"), "{policy}");
@@ -34,22 +34,22 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
     }
     assert!(seen.len() >= 10, "{seen:?}");
 
-    let qr_code = door.get("/qr.svg").await.text().await.expect("text");
+    let qr_code = office.get("/qr.svg").await.text().await.expect("text");
     assert!(qr_code.contains("<svg"), "{qr_code}");
 }
 
 #[tokio::test]
 async fn a_guest_who_types_the_address_by_hand_reaches_the_page_for_phones() {
     let presenter = PresenterArgs { presenter_token: Secret::new("no guest knows this") };
-    let door = FrontDoor::start(Config { presenter, ..config() }).await;
+    let office = BoxOffice::start(Config { presenter, ..config() }).await;
     for path in ["/buy/", "/Buy", "/BUY/", "/buy.", "/Buy%20"] {
         for query in ["", "?lang=es"] {
-            let response = door.get(&format!("{path}{query}")).await;
+            let response = office.get(&format!("{path}{query}")).await;
             assert_eq!(response.status(), 200, "{path}");
             assert!(response.url().as_str().ends_with(&format!("/buy{query}")), "{}", response.url());
         }
     }
-    assert_eq!(door.get("/buyer").await.status(), 404);
+    assert_eq!(office.get("/buyer").await.status(), 404);
 }
 
 #[tokio::test]
@@ -60,20 +60,20 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
     let write = |name: &str, text: &str| std::fs::write(folder.join(name), text).expect("a file");
     let settings = Config { page: PageArgs { page_dir: Some(folder.clone()) }, ..config() };
 
-    // The front door does not start with a folder that has no page.
+    // The box office does not start with a folder that has no page.
     let error = boxoffice::start(settings.clone(), Default::default()).await.expect_err("no page");
     assert!(error.to_string().contains("has no explore/explore.html"), "{error}");
 
     // Edits and new files are served without a restart.
     write("explore/explore.html", "before the edit");
-    let door = FrontDoor::start(settings).await;
+    let office = BoxOffice::start(settings).await;
     for (name, path, media_type) in [
         ("explore/explore.html", "/explore", "text/html; charset=utf-8"),
         ("explore/new.js", "/assets/explore/new.js", "text/javascript; charset=utf-8"),
         ("explore/new.woff2", "/assets/explore/new.woff2", "font/woff2"),
     ] {
         write(name, "edited");
-        let response = door.get(path).await;
+        let response = office.get(path).await;
         assert_eq!(response.headers()["content-type"], media_type);
         assert_eq!(response.text().await.expect("text"), "edited");
     }
@@ -93,15 +93,15 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
         "%00",
     ];
     for name in unserved_names {
-        assert_eq!(door.get(&format!("/assets/{name}")).await.status(), 404, "{name}");
+        assert_eq!(office.get(&format!("/assets/{name}")).await.status(), 404, "{name}");
     }
 }
 
 #[tokio::test]
 async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
-    // No inventory runs behind this front door.
-    let door = FrontDoor::start(config()).await;
-    let script = door.get("/assets/strategy-list.js").await.text().await.expect("text");
+    // No inventory runs behind this box office.
+    let office = BoxOffice::start(config()).await;
+    let script = office.get("/assets/strategy-list.js").await.text().await.expect("text");
     let list = script.strip_prefix("export const STRATEGIES = ").and_then(|rest| rest.strip_suffix(";\n"));
     let list: Vec<Value> = serde_json::from_str(list.expect("one constant")).expect("JSON");
 
@@ -121,8 +121,8 @@ async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
 
 #[tokio::test]
 async fn behind_a_proxy_the_qr_code_has_the_address_that_the_browser_shows() {
-    let door = FrontDoor::start(config()).await;
-    let qr_code = door.get("/qr.svg?origin=https%3A%2F%2Fshop.example").await.text().await.expect("text");
+    let office = BoxOffice::start(config()).await;
+    let qr_code = office.get("/qr.svg?origin=https%3A%2F%2Fshop.example").await.text().await.expect("text");
     let expected = qrcode::QrCode::new("https://shop.example/buy").expect("the URL fits in a QR code");
     assert_eq!(qr_code, expected.render::<qrcode::render::svg::Color>().build());
 }
@@ -130,18 +130,18 @@ async fn behind_a_proxy_the_qr_code_has_the_address_that_the_browser_shows() {
 #[tokio::test]
 async fn the_api_of_every_service_can_be_read_here() {
     let inventory = Stub::echo("inventory");
-    let door = FrontDoor::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
-    assert_eq!(door.get_json("/openapi/inventory.json").await["uri"], "/openapi.json");
-    assert_eq!(door.get("/openapi/kitchen.json").await.status(), 404);
+    let office = BoxOffice::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
+    assert_eq!(office.get_json("/openapi/inventory.json").await["uri"], "/openapi.json");
+    assert_eq!(office.get("/openapi/kitchen.json").await.status(), 404);
 
-    let front_door_api = door.get_json("/openapi.json").await;
+    let box_office_api = office.get_json("/openapi.json").await;
     for path in ["/v1/topology", "/v1/audit/{event_id}", "/v1/rounds", "/v1/stream"] {
-        assert!(front_door_api["paths"].get(path).is_some(), "{path} is not described");
+        assert!(box_office_api["paths"].get(path).is_some(), "{path} is not described");
     }
 
-    let docs = door.get("/docs/").await;
+    let docs = office.get("/docs/").await;
     assert_eq!(docs.status(), 200);
-    let initializer = door.get("/docs/services/swagger-initializer.js").await.text().await.expect("text");
+    let initializer = office.get("/docs/services/swagger-initializer.js").await.text().await.expect("text");
     assert!(initializer.contains("/openapi/checkout.json"), "{initializer}");
     assert!(initializer.contains(r#""supportedSubmitMethods": []"#), "{initializer}");
     assert!(!initializer.contains("https://"), "{initializer}");

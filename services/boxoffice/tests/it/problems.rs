@@ -8,7 +8,7 @@ use std::path::Path;
 use lock_api::Reason;
 use ticketing_types::ProblemKind;
 
-use crate::stub::{FrontDoor, config};
+use crate::stub::{BoxOffice, config};
 
 #[tokio::test]
 async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
@@ -27,24 +27,24 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
         assert!(slugs.contains(sample), "the search has missed {sample}");
     }
 
-    let door = FrontDoor::start(config()).await;
+    let office = BoxOffice::start(config()).await;
     let mut missing = Vec::new();
     for slug in slugs {
-        let text = door.get(&format!("/problems/{slug}")).await.text().await.expect("text");
+        let text = office.get(&format!("/problems/{slug}")).await.text().await.expect("text");
         if !text.starts_with(&format!("{slug} (HTTP ")) {
             missing.push(slug);
         }
     }
     assert!(missing.is_empty(), "add {missing:?} to src/domain/problems.md");
-    assert_eq!(door.get("/problems/name").await.status(), 404, "the column heading `name` is not a slug");
+    assert_eq!(office.get("/problems/name").await.status(), 404, "the column heading `name` is not a slug");
 }
 
 #[tokio::test]
 async fn each_kind_has_its_own_slug_and_the_status_that_its_explanation_names() {
-    let door = FrontDoor::start(config()).await;
+    let office = BoxOffice::start(config()).await;
     for &kind in ProblemKind::ALL {
         assert_eq!(ProblemKind::of(&kind.problem()), Some(kind));
-        let text = door.get(&format!("/problems/{}", kind.slug())).await.text().await.expect("text");
+        let text = office.get(&format!("/problems/{}", kind.slug())).await.text().await.expect("text");
         assert!(text.contains(&format!("(HTTP {})", kind.status().as_u16())), "{kind:?}: {text}");
     }
 }

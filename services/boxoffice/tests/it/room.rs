@@ -11,7 +11,7 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 use testkit::{DEADLINE, repeat_until};
 
-use crate::stub::{FrontDoor, Stub, config};
+use crate::stub::{BoxOffice, Stub, config};
 
 #[derive(Clone, Copy)]
 struct Purchase {
@@ -31,9 +31,9 @@ const PURCHASES: [Purchase; 6] = [
     Purchase { status: "pending", quantity: 1, available_read: 3 },
 ];
 
-/// How long the front door caches a room.
+/// How long the box office caches a room.
 const CACHE_TTL_MS: u128 = 500;
-/// How long the front door waits for a service when it reads a room.
+/// How long the box office waits for a service when it reads a room.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn purchase_json(index: usize) -> Value {
@@ -69,8 +69,8 @@ fn routes_of(event: Value) -> Router {
 }
 
 /// Reads the room, and retries after a 503, which a stalled test machine can cause.
-async fn read_room_retrying(door: &FrontDoor) -> Value {
-    let read = async || Some(door.get_json("/v1/room").await).filter(|room| room["status"] != 503);
+async fn read_room_retrying(office: &BoxOffice) -> Value {
+    let read = async || Some(office.get_json("/v1/room").await).filter(|room| room["status"] != 503);
     repeat_until("the room is read in time", read).await
 }
 
@@ -93,17 +93,17 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
     let routes = routes_of(event);
 
     // A refresh that times out leaves part of its count to the next one, so start over after a stall.
-    let (services, door, rooms, elapsed) = repeat_until("readings without a timeout", async || {
+    let (services, office, rooms, elapsed) = repeat_until("readings without a timeout", async || {
         let services = Stub::start(routes.clone());
         let urls = || vec![services.url()];
-        let door =
-            FrontDoor::start(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+        let office =
+            BoxOffice::start(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
 
         let started_at = Instant::now();
-        let rooms = join_all((0..50).map(|_| door.get_json("/v1/room"))).await;
+        let rooms = join_all((0..50).map(|_| office.get_json("/v1/room"))).await;
         let elapsed = started_at.elapsed();
         let has_timed_out = elapsed >= READ_TIMEOUT && rooms.iter().any(|room| room["counted"] != 6);
-        (!has_timed_out).then_some((services, door, rooms, elapsed))
+        (!has_timed_out).then_some((services, office, rooms, elapsed))
     })
     .await;
 
@@ -124,14 +124,14 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
 
     // The pages get the same sales, without a second read.
     testkit::eventually(DEADLINE, "a message with the sales", async || {
-        let stream = door.get("/v1/stream?end_after=500ms").await.text().await.expect("text");
+        let stream = office.get("/v1/stream?end_after=500ms").await.text().await.expect("text");
         (stream.matches("available_read").count() == 4).then_some(())
     })
     .await;
     assert_eq!(services.count("GET /v1/purchases/"), 4);
 
-    door.http.delete(door.url("/v1/stage")).send().await.expect("a response");
-    let room = read_room_retrying(&door).await;
+    office.http.delete(office.url("/v1/stage")).send().await.expect("a response");
+    let room = read_room_retrying(&office).await;
     assert_eq!(room["event"], Value::Null, "{room}");
     assert_eq!(room["repeated"], json!([]), "{room}");
 }
@@ -154,11 +154,11 @@ async fn no_seat_is_counted_after_one_has_returned() {
     });
     let services = Stub::start(routes_of(event));
     let urls = || vec![services.url()];
-    let door = FrontDoor::start(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+    let office = BoxOffice::start(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
 
     // The pages still need the sales.
     let room = repeat_until("the sales are read in time", async || {
-        let room = read_room_retrying(&door).await;
+        let room = read_room_retrying(&office).await;
         (services.count("GET /v1/purchases/") >= 4).then_some(room)
     })
     .await;

@@ -1,4 +1,4 @@
-//! Tests the HTTP API of rounds, the front door's short load tests. The crate `buyers` tests what a round
+//! Tests the HTTP API of rounds, the box office's short load tests. The crate `buyers` tests what a round
 //! does.
 
 use axum::http::StatusCode;
@@ -8,7 +8,7 @@ use boxoffice::Config;
 use serde_json::{Value, json};
 use testkit::DEADLINE;
 
-use crate::stub::{FrontDoor, Stub, config};
+use crate::stub::{BoxOffice, Stub, config};
 
 /// The response to `POST /v1/rounds`.
 struct StartResponse {
@@ -17,8 +17,8 @@ struct StartResponse {
     body: Value,
 }
 
-async fn start_round(door: &FrontDoor, body: Value) -> StartResponse {
-    let response = door.http.post(door.url("/v1/rounds")).json(&body).send().await.expect("a response");
+async fn start_round(office: &BoxOffice, body: Value) -> StartResponse {
+    let response = office.http.post(office.url("/v1/rounds")).json(&body).send().await.expect("a response");
     let location = response.headers().get("location").and_then(|v| v.to_str().ok()).map(str::to_owned);
     StartResponse { status: response.status().as_u16(), location, body: response.json().await.expect("JSON") }
 }
@@ -30,20 +30,20 @@ fn round_request(strategy: &str) -> Value {
 #[tokio::test]
 async fn a_second_round_is_rejected_while_the_first_runs() {
     // The event cannot be created, so the first round keeps retrying.
-    let door = FrontDoor::start(config()).await;
-    let first = start_round(&door, round_request("raft")).await;
+    let office = BoxOffice::start(config()).await;
+    let first = start_round(&office, round_request("raft")).await;
     assert_eq!(first.status, 202);
     assert_eq!(first.body["status"], "running");
     let location = first.location.expect("a Location header");
-    assert_eq!(door.get_json(&location).await["id"], first.body["id"]);
+    assert_eq!(office.get_json(&location).await["id"], first.body["id"]);
 
-    let response = start_round(&door, round_request("none")).await;
+    let response = start_round(&office, round_request("none")).await;
     assert_eq!(response.status, 409);
     assert_eq!(response.body["type"], "/problems/round-running");
     assert_eq!(response.body["round"], first.body["id"]);
-    assert_eq!(door.get_json("/v1/rounds").await["rounds"].as_array().map(Vec::len), Some(1));
+    assert_eq!(office.get_json("/v1/rounds").await["rounds"].as_array().map(Vec::len), Some(1));
 
-    door.stop().await; // does not wait for the round's retries to end
+    office.stop().await; // does not wait for the round's retries to end
 }
 
 #[tokio::test]
@@ -73,26 +73,26 @@ async fn a_strategy_that_is_not_available_is_skipped_with_its_reason() {
     let checkout = Stub::start(Router::new().route("/v1/purchases", post(reject_purchase)));
     let config =
         Config { inventory_urls: vec![inventory.url()], checkout_urls: vec![checkout.url()], ..config() };
-    let door = FrontDoor::start(config).await;
+    let office = BoxOffice::start(config).await;
 
-    let location = start_round(&door, round_request("raft")).await.location.expect("a Location header");
+    let location = start_round(&office, round_request("raft")).await.location.expect("a Location header");
     testkit::eventually(DEADLINE, "the round is over", async || {
-        (door.get_json(&location).await["status"] == "skipped").then_some(())
+        (office.get_json(&location).await["status"] == "skipped").then_some(())
     })
     .await;
-    assert_eq!(door.get_json(&location).await["detail"], "no lock cluster");
+    assert_eq!(office.get_json(&location).await["detail"], "no lock cluster");
 
     // A skipped round still starts its second round.
     let mut two_rounds = round_request("raft");
     two_rounds["then"] = json!({"strategy": "atomic"});
-    let location = start_round(&door, two_rounds).await.location.expect("a Location header");
+    let location = start_round(&office, two_rounds).await.location.expect("a Location header");
     let first = testkit::eventually(DEADLINE, "the first round is over", async || {
-        Some(door.get_json(&location).await).filter(|first| first["status"] != "running")
+        Some(office.get_json(&location).await).filter(|first| first["status"] != "running")
     })
     .await;
 
     // The second request differs only in its strategy, and has no `then`.
-    let second = door.get_json(&format!("/v1/rounds/{}", first["next"].as_str().expect("an id"))).await;
+    let second = office.get_json(&format!("/v1/rounds/{}", first["next"].as_str().expect("an id"))).await;
     let mut expected = first["request"].clone();
     let then = expected.as_object_mut().expect("an object").remove("then").expect("the request keeps `then`");
     expected["strategy"] = then["strategy"].clone();
@@ -101,36 +101,36 @@ async fn a_strategy_that_is_not_available_is_skipped_with_its_reason() {
 
 #[tokio::test]
 async fn clearing_the_stage_cancels_the_second_round() {
-    let door = FrontDoor::start(config()).await;
+    let office = BoxOffice::start(config()).await;
     let mut two_rounds = round_request("none");
 
     // The second round is validated before the first one starts.
     two_rounds["then"] = json!({"strategy": "mutex"});
-    assert_eq!(start_round(&door, two_rounds.clone()).await.body["type"], "/problems/unknown-strategy");
+    assert_eq!(start_round(&office, two_rounds.clone()).await.body["type"], "/problems/unknown-strategy");
 
     two_rounds["then"] = json!({"strategy": "raft"});
-    let location = start_round(&door, two_rounds).await.location.expect("a Location header");
-    door.http.delete(door.url("/v1/stage")).send().await.expect("a response");
+    let location = start_round(&office, two_rounds).await.location.expect("a Location header");
+    office.http.delete(office.url("/v1/stage")).send().await.expect("a response");
 
-    let first = door.get_json(&location).await;
+    let first = office.get_json(&location).await;
     assert_eq!(first["status"], "running");
     assert_eq!(first["request"].get("then"), None);
 }
 
 #[tokio::test]
 async fn an_invalid_round_is_rejected() {
-    let door = FrontDoor::start(config()).await;
+    let office = BoxOffice::start(config()).await;
 
-    let response = start_round(&door, round_request("mutex")).await;
+    let response = start_round(&office, round_request("mutex")).await;
     assert_eq!(response.status, 400);
     assert_eq!(response.body["type"], "/problems/unknown-strategy");
 
-    let response = start_round(&door, json!({"strategy": "raft", "capacity": 1001, "buyers": 0})).await;
+    let response = start_round(&office, json!({"strategy": "raft", "capacity": 1001, "buyers": 0})).await;
     assert_eq!(response.status, 400);
     assert_eq!(response.body["type"], "/problems/invalid-request");
     assert_eq!(response.body["errors"][0]["pointer"], "/capacity");
 
-    let response = start_round(&door, json!({"strategy": "raft", "capacity": "many", "buyers": 1})).await;
+    let response = start_round(&office, json!({"strategy": "raft", "capacity": "many", "buyers": 1})).await;
     assert_eq!(response.status, 400);
-    assert_eq!(door.get("/v1/rounds/round-0").await.status(), 404);
+    assert_eq!(office.get("/v1/rounds/round-0").await.status(), 404);
 }

@@ -1,5 +1,5 @@
-//! Tests the front door (the shop's edge service) as a proxy: load balancing, failover, access control and
-//! load shedding. `a` and `b` are stubs for two instances of one service.
+//! Tests the box office as a proxy: load balancing, failover, access control and load shedding. `a` and `b`
+//! are stubs for two instances of one service.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,20 +15,20 @@ use testkit::DEADLINE;
 use tokio::sync::Barrier;
 use tokio_util::sync::CancellationToken;
 
-use crate::stub::{FrontDoor, Mode, Stub, config, unreachable_url};
+use crate::stub::{BoxOffice, Mode, Stub, config, unreachable_url};
 
-async fn two_inventories() -> (Stub, Stub, FrontDoor) {
+async fn two_inventories() -> (Stub, Stub, BoxOffice) {
     let a = Stub::echo("a");
     let b = Stub::echo("b");
-    let door = FrontDoor::start(Config { inventory_urls: vec![a.url(), b.url()], ..config() }).await;
-    (a, b, door)
+    let office = BoxOffice::start(Config { inventory_urls: vec![a.url(), b.url()], ..config() }).await;
+    (a, b, office)
 }
 
 #[tokio::test]
 async fn requests_are_spread_over_the_instances() {
-    let (a, b, door) = two_inventories().await;
+    let (a, b, office) = two_inventories().await;
     for _ in 0..60 {
-        assert_eq!(door.get("/v1/events").await.status(), 200);
+        assert_eq!(office.get("/v1/events").await.status(), 200);
     }
 
     let a_count = a.count("GET /v1/events");
@@ -40,12 +40,12 @@ async fn requests_are_spread_over_the_instances() {
 
 #[tokio::test]
 async fn proxying_keeps_the_url_and_body_and_filters_the_headers() {
-    let (a, b, door) = two_inventories().await;
+    let (a, b, office) = two_inventories().await;
     b.stop().await;
-    let response = door
+    let response = office
         .http
-        .post(door.url("/v1/events?x=a%20b"))
-        .header("origin", format!("http://{}", door.addr))
+        .post(office.url("/v1/events?x=a%20b"))
+        .header("origin", format!("http://{}", office.addr))
         .header("authorization", "Bearer presenter")
         .header("lock-strategy", "none")
         .header("connection", "close, x-secret")
@@ -65,32 +65,32 @@ async fn proxying_keeps_the_url_and_body_and_filters_the_headers() {
         a.requests().into_iter().find(|request| request.line.starts_with("POST")).expect("a forwarded POST");
     assert_eq!(request.headers["lock-strategy"], "none");
     assert_eq!(request.headers["host"].to_str().ok(), Some(a.addr.to_string().as_str()));
-    assert!(request.headers.contains_key("traceparent"), "a trace begins at the front door");
+    assert!(request.headers.contains_key("traceparent"), "a trace begins at the box office");
     for name in ["x-secret", "origin", "authorization"] {
-        assert!(!request.headers.contains_key(name), "{name} is for the front door");
+        assert!(!request.headers.contains_key(name), "{name} is for the box office");
     }
 }
 
 #[tokio::test]
 async fn a_stopped_instance_is_skipped_until_it_recovers() {
-    let (a, b, door) = two_inventories().await;
+    let (a, b, office) = two_inventories().await;
     let addr = a.addr;
     let url = a.url();
-    door.wait_for_health(&url, "up").await;
+    office.wait_for_health(&url, "up").await;
 
     // While `a` is down, `b` gets every request.
     a.stop().await;
     for _ in 0..30 {
-        let response = door.http.post(door.url("/v1/events")).body("x").send().await.expect("a response");
+        let response = office.http.post(office.url("/v1/events")).body("x").send().await.expect("a response");
         assert_eq!(response.status(), 200, "an unsent request fails over, even a POST without a key");
     }
-    door.wait_for_health(&url, "down").await;
+    office.wait_for_health(&url, "down").await;
 
     // Restart `a` at the same address.
     let a = Stub::start_at(addr, Router::new().fallback(any(|| async { "a" })));
-    door.wait_for_health(&url, "up").await;
+    office.wait_for_health(&url, "up").await;
     testkit::eventually(DEADLINE, "the restarted instance to get requests", async || {
-        door.get("/v1/events").await;
+        office.get("/v1/events").await;
         (a.count("GET /v1/events") > 0).then_some(())
     })
     .await;
@@ -102,12 +102,12 @@ async fn only_idempotent_requests_are_retried_after_a_lost_response() {
     let a = Stub::echo("a");
     let b = Stub::echo("b");
     let urls = || vec![a.url(), b.url()];
-    let door = FrontDoor::start(Config { checkout_urls: urls(), inventory_urls: urls(), ..config() }).await;
+    let office = BoxOffice::start(Config { checkout_urls: urls(), inventory_urls: urls(), ..config() }).await;
     a.set_mode(Mode::DropsResponses);
     b.set_mode(Mode::Unready); // so that `a` is asked first
-    door.wait_for_health(&b.url(), "unready").await;
+    office.wait_for_health(&b.url(), "unready").await;
     let send = |method: Method, path: &str, key: Option<&'static str>| {
-        let mut request = door.http.request(method, door.url(path));
+        let mut request = office.http.request(method, office.url(path));
         if let Some(key) = key {
             request = request.header("idempotency-key", key);
         }
@@ -143,11 +143,11 @@ async fn only_idempotent_requests_are_retried_after_a_lost_response() {
 async fn a_lost_response_leaves_the_outcome_unknown_if_the_next_instance_is_down() {
     let a = Stub::echo("a");
     a.set_mode(Mode::DropsResponses);
-    let door =
-        FrontDoor::start(Config { inventory_urls: vec![a.url(), unreachable_url()], ..config() }).await;
-    door.wait_for_health(&unreachable_url(), "down").await;
+    let office =
+        BoxOffice::start(Config { inventory_urls: vec![a.url(), unreachable_url()], ..config() }).await;
+    office.wait_for_health(&unreachable_url(), "down").await;
 
-    let response = door.get("/v1/events").await;
+    let response = office.get("/v1/events").await;
     let problem: Value = response.json().await.expect("a problem");
     assert_eq!(problem["type"], "/problems/outcome-unknown", "{problem}");
 }
@@ -159,11 +159,11 @@ async fn a_lost_response_leaves_the_outcome_unknown_if_the_next_instance_is_busy
     let b = Stub::start(Router::new().fallback(busy));
     a.set_mode(Mode::DropsResponses);
     b.set_mode(Mode::Unready); // so that `a` is asked first
-    let door = FrontDoor::start(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
-    door.wait_for_health(&b.url(), "unready").await;
-    door.wait_for_health(&a.url(), "up").await;
+    let office = BoxOffice::start(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
+    office.wait_for_health(&b.url(), "unready").await;
+    office.wait_for_health(&a.url(), "up").await;
 
-    let response = door.http.post(door.url("/v1/purchases")).header("idempotency-key", "k").send().await;
+    let response = office.http.post(office.url("/v1/purchases")).header("idempotency-key", "k").send().await;
     let problem: Value = response.expect("a response").json().await.expect("a problem");
     assert_eq!((a.count("POST"), b.count("POST")), (1, 1));
     assert_eq!(problem["type"], "/problems/outcome-unknown", "{problem}");
@@ -171,10 +171,10 @@ async fn a_lost_response_leaves_the_outcome_unknown_if_the_next_instance_is_busy
 
 #[tokio::test]
 async fn an_unreachable_service_returns_503_with_retry_after() {
-    let door = FrontDoor::start(config()).await;
+    let office = BoxOffice::start(config()).await;
     for (path, slug) in [("/v1/events", "inventory-unavailable"), ("/v1/purchases/p", "checkout-unavailable")]
     {
-        let response = door.get(path).await;
+        let response = office.get(path).await;
         assert_eq!(response.status(), 503, "{path}");
         assert!(response.headers().contains_key("retry-after"), "{path}");
         let problem: Value = response.json().await.expect("a problem");
@@ -188,12 +188,12 @@ async fn beyond_loopback_the_presenters_routes_and_headers_require_the_token() {
     let services = Stub::echo("all");
     let urls = || vec![services.url()];
     let presenter = PresenterArgs { presenter_token: Secret::new("presenter") };
-    let door =
-        FrontDoor::start(Config { checkout_urls: urls(), inventory_urls: urls(), presenter, ..config() })
+    let office =
+        BoxOffice::start(Config { checkout_urls: urls(), inventory_urls: urls(), presenter, ..config() })
             .await;
     let send = async |method: &str, path: &str, header: Option<(&'static str, &'static str)>, token: &str| {
         let mut request =
-            door.http.request(method.parse().expect("a method"), door.url(path)).bearer_auth(token);
+            office.http.request(method.parse().expect("a method"), office.url(path)).bearer_auth(token);
         if let Some((name, value)) = header {
             request = request.header(name, value);
         }
@@ -225,16 +225,16 @@ async fn beyond_loopback_the_presenters_routes_and_headers_require_the_token() {
 
     let public_config = Config { listen: ([0, 0, 0, 0], 0).into(), ..config() };
     let result = boxoffice::start(public_config, CancellationToken::new()).await;
-    assert!(result.is_err(), "a front door that others can reach needs a presenter's token");
+    assert!(result.is_err(), "a box office that others can reach needs a presenter's token");
 }
 
 #[tokio::test]
 async fn without_a_token_only_a_direct_local_request_is_the_presenters() {
     let checkout = Stub::echo("checkout");
     let hosts = Hosts::default().and("talk.example").and("localhost.example");
-    let door = FrontDoor::start(Config { checkout_urls: vec![checkout.url()], hosts, ..config() }).await;
+    let office = BoxOffice::start(Config { checkout_urls: vec![checkout.url()], hosts, ..config() }).await;
     let buy = async |strategy: &str, (name, value): (&str, &str)| {
-        let request = door.http.post(door.url("/v1/purchases")).header("lock-strategy", strategy);
+        let request = office.http.post(office.url("/v1/purchases")).header("lock-strategy", strategy);
         request.header(name, value).send().await.expect("a response")
     };
 
@@ -273,9 +273,9 @@ async fn without_a_token_only_a_direct_local_request_is_the_presenters() {
 #[tokio::test]
 async fn without_a_token_a_request_through_a_default_nginx_is_a_guests() {
     let checkout = Stub::echo("checkout");
-    let door = FrontDoor::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let office = BoxOffice::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
     let buy = async |strategy: &str, version, origin: Option<&str>| {
-        let mut request = door.http.post(door.url("/v1/purchases")).version(version);
+        let mut request = office.http.post(office.url("/v1/purchases")).version(version);
         if let Some(origin) = origin {
             request = request.header("origin", origin).header("sec-fetch-site", "same-origin");
         }
@@ -308,8 +308,8 @@ async fn a_rejection_is_proxied_with_its_body_and_headers() {
         (StatusCode::CONFLICT, headers, r#"{"type":"/problems/purchase-in-progress"}"#).into_response()
     };
     let checkout = Stub::start(Router::new().route("/v1/purchases", post(busy)));
-    let door = FrontDoor::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
-    let response = door.http.post(door.url("/v1/purchases")).send().await.expect("a response");
+    let office = BoxOffice::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let response = office.http.post(office.url("/v1/purchases")).send().await.expect("a response");
 
     assert_eq!(response.status(), 409);
     assert_eq!(response.headers()["retry-after"], "3");
@@ -318,9 +318,14 @@ async fn a_rejection_is_proxied_with_its_body_and_headers() {
 
 #[tokio::test]
 async fn a_body_over_64_kib_is_not_forwarded() {
-    let (a, b, door) = two_inventories().await;
-    let response =
-        door.http.post(door.url("/v1/events")).body(vec![b' '; 1_000_000]).send().await.expect("a response");
+    let (a, b, office) = two_inventories().await;
+    let response = office
+        .http
+        .post(office.url("/v1/events"))
+        .body(vec![b' '; 1_000_000])
+        .send()
+        .await
+        .expect("a response");
     assert_eq!(response.status(), 413);
     assert_eq!(a.count("POST") + b.count("POST"), 0);
 }
@@ -340,7 +345,7 @@ async fn the_instance_with_fewer_open_requests_gets_the_next() {
 }
 
 /// Sends requests to two instances, and returns how many each received. The instances answer when all
-/// requests have arrived, so a queue in the front door would block them forever.
+/// requests have arrived, so a queue in the box office would block them forever.
 async fn send_concurrently(requests: usize) -> (usize, usize) {
     let barrier = Arc::new(Barrier::new(requests));
     let routes = || {
@@ -355,10 +360,10 @@ async fn send_concurrently(requests: usize) -> (usize, usize) {
     };
     let a = Stub::start(routes());
     let b = Stub::start(routes());
-    let door = FrontDoor::start(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
+    let office = BoxOffice::start(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
 
     let tasks = (0..requests).map(|_| {
-        let request = door.http.post(door.url("/v1/purchases")).header("idempotency-key", "k");
+        let request = office.http.post(office.url("/v1/purchases")).header("idempotency-key", "k");
         tokio::spawn(async move { request.send().await.expect("a response").status().as_u16() })
     });
     let tasks: Vec<_> = tasks.collect();
@@ -384,9 +389,9 @@ async fn a_fault_is_armed_on_every_instance_of_its_service() {
     };
     let a = Stub::start(fault_routes());
     let b = Stub::start(fault_routes());
-    let door = FrontDoor::start(Config { inventory_urls: vec![a.url(), b.url()], ..config() }).await;
+    let office = BoxOffice::start(Config { inventory_urls: vec![a.url(), b.url()], ..config() }).await;
     let arm = |point: &str| {
-        let request = door.http.put(door.url(&format!("/v1/faults/{point}")));
+        let request = office.http.put(office.url(&format!("/v1/faults/{point}")));
         let request = request.header("content-type", "application/json").body(r#"{"effect":"delay=5ms"}"#);
         async move { request.send().await.expect("a response") }
     };
@@ -394,8 +399,8 @@ async fn a_fault_is_armed_on_every_instance_of_its_service() {
     assert_eq!(arm("inventory.critical-section").await.status(), 200);
     assert_eq!((a.count("PUT /v1/faults/inventory.critical-section"), b.count("PUT")), (1, 1));
 
-    // The front door adds up the numbers of both instances.
-    let faults = door.get_json("/v1/faults").await;
+    // The box office adds up the numbers of both instances.
+    let faults = office.get_json("/v1/faults").await;
     assert_eq!(faults["points"][0]["hits"], 4, "{faults}");
     assert_eq!(faults["points"][0]["armed"], 2);
     assert_eq!(faults["unreachable"].as_array().map(Vec::len), Some(4), "checkout, billing, gateway, lock");
@@ -411,17 +416,17 @@ async fn a_fault_is_armed_on_every_instance_of_its_service() {
 async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
     let never_responds = axum::routing::put(std::future::pending::<()>).delete(async || ());
     let instance = Stub::start(Router::new().route("/v1/faults/{*point}", never_responds));
-    let door = FrontDoor::start(Config { inventory_urls: vec![instance.url()], ..config() }).await;
+    let office = BoxOffice::start(Config { inventory_urls: vec![instance.url()], ..config() }).await;
     let wait_for_request = async |method| {
         let has_arrived = async || (instance.count(method) > 0).then_some(());
         testkit::eventually(DEADLINE, method, has_arrived).await;
     };
 
     // This page has no event stream, so it counts as closed. Its request is dropped once it is forwarded.
-    let url = door.url("/v1/faults/inventory.after-hold?page=closed");
+    let url = office.url("/v1/faults/inventory.after-hold?page=closed");
     let arm = async {
         loop {
-            _ = door.http.put(&url).json(&json!({ "effect": "error=503" })).send().await;
+            _ = office.http.put(&url).json(&json!({ "effect": "error=503" })).send().await;
         }
     };
     tokio::select! {
@@ -434,7 +439,7 @@ async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn waiting_purchases_leave_room_for_other_requests() {
-    /// The front door's limit on in-flight purchases.
+    /// The box office's limit on in-flight purchases.
     const PURCHASES_MAX: usize = 3584;
     /// The limit on the listen backlog in macOS.
     const BACKLOG_MAX: usize = 128;
@@ -442,10 +447,10 @@ async fn waiting_purchases_leave_room_for_other_requests() {
     service_kit::limits::raise_nofile();
     let routes = Router::new().route("/v1/purchases", post(std::future::pending::<()>));
     let checkout = Stub::start(routes.route("/v1/purchases/p/cancel", post(async || "cancelled")));
-    let door =
-        FrontDoor::start(Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() })
+    let office =
+        BoxOffice::start(Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() })
             .await;
-    let post_to = |path| door.http.post(door.url(path));
+    let post_to = |path| office.http.post(office.url(path));
 
     for sent in 1..=PURCHASES_MAX {
         tokio::spawn(post_to("/v1/purchases").send());
@@ -459,14 +464,14 @@ async fn waiting_purchases_leave_room_for_other_requests() {
     // One more purchase is shed, but other requests still get through.
     testkit::send(post_to("/v1/purchases")).await.problem(503, "overloaded");
     testkit::send(post_to("/v1/purchases/p/cancel")).await.is(200);
-    assert_eq!(door.get("/").await.status(), 200);
+    assert_eq!(office.get("/").await.status(), 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_front_door_repeats_the_answer_of_a_full_queue() {
+async fn the_box_office_repeats_the_answer_of_a_full_queue() {
     let queue_full = Problem::busy("overloaded", Duration::from_secs(7)).with("queue_full", true);
     let checkout = rejecting_checkout(queue_full);
-    let door = FrontDoor::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let office = BoxOffice::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
     let order =
         json!({ "buyer": "ana", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 1 }] });
 
@@ -475,7 +480,7 @@ async fn the_front_door_repeats_the_answer_of_a_full_queue() {
     testkit::repeat_until("a refusal without a call to checkout", async || {
         let calls = checkout.count("POST");
         for key in ["first", "second"] {
-            let purchase = door.http.post(door.url("/v1/purchases")).header("idempotency-key", key);
+            let purchase = office.http.post(office.url("/v1/purchases")).header("idempotency-key", key);
             let rejection = testkit::send(purchase.json(&order)).await.problem(503, "overloaded");
             assert_eq!(rejection.header("retry-after"), Some("7"));
             rejections += 1;
@@ -483,14 +488,14 @@ async fn the_front_door_repeats_the_answer_of_a_full_queue() {
         (checkout.count("POST") < calls + 2).then_some(())
     })
     .await;
-    let metrics = door.get("/metrics").await.text().await.unwrap();
+    let metrics = office.get("/metrics").await.text().await.unwrap();
     let expected_sample = format!("route=\"/v1/purchases\",status=\"503\"}} {rejections}\n");
     assert!(metrics.contains(&expected_sample), "{metrics}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_for_a_sold_out_event_wait_at_the_front_door() {
-    /// How many requests for sold-out events the front door forwards at once.
+async fn requests_for_a_sold_out_event_wait_at_the_box_office() {
+    /// How many requests for sold-out events the box office forwards at once.
     const FORWARDED_MAX: usize = 16;
     const BUYERS: usize = 20;
 
@@ -506,25 +511,25 @@ async fn requests_for_a_sold_out_event_wait_at_the_front_door() {
     testkit::repeat_until("buyers that wait for a permit", async || {
         let checkout = Stub::start(Router::new().route("/v1/purchases", post(respond)));
         let config = Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() };
-        let door = FrontDoor::start(config).await;
+        let office = BoxOffice::start(config).await;
         let purchase_request = |key: &str, event: &str| {
             let items = json!([{ "event_id": event, "quantity": 1 }]);
             let order = json!({ "buyer": "ana", "card": "card_ok", "items": items });
-            door.http.post(door.url("/v1/purchases")).header("idempotency-key", key).json(&order)
+            office.http.post(office.url("/v1/purchases")).header("idempotency-key", key).json(&order)
         };
 
-        // The first response tells the front door that the event is sold out.
+        // The first response tells the box office that the event is sold out.
         testkit::send(purchase_request("first", "gala")).await.problem(409, "sold-out");
         for buyer in 0..BUYERS {
             tokio::spawn(purchase_request(&format!("k-{buyer}"), "gala").send());
         }
         let have_arrived = async || {
-            let metrics = door.get("/metrics").await.text().await.unwrap();
+            let metrics = office.get("/metrics").await.text().await.unwrap();
             let line = metrics.lines().find(|line| line.starts_with("http_requests_in_flight")).unwrap();
             let are_all_in_flight = line.ends_with(&format!(" {BUYERS}"));
             (are_all_in_flight && checkout.count("POST") > FORWARDED_MAX).then_some(())
         };
-        testkit::eventually(DEADLINE, "all buyers at the front door", have_arrived).await;
+        testkit::eventually(DEADLINE, "all buyers at the box office", have_arrived).await;
 
         // Another event does not wait. The count includes both requests with the key "first".
         testkit::send(purchase_request("first", "opera")).await.problem(409, "sold-out");
@@ -551,13 +556,15 @@ fn rejecting_checkout(problem: Problem) -> Stub {
     Stub::start(Router::new().route("/v1/purchases", post(move || async move { problem })))
 }
 
-/// Sends a purchase through a front door that tries these instances in this order.
+/// Sends a purchase through a box office that tries these instances in this order.
 async fn buy_from(first: &Stub, second: &Stub) -> testkit::Reply {
     second.set_mode(Mode::Unready);
-    let door = FrontDoor::start(Config { checkout_urls: vec![first.url(), second.url()], ..config() }).await;
-    door.wait_for_health(&second.url(), "unready").await;
-    door.wait_for_health(&first.url(), "up").await;
-    let reply = testkit::send(door.http.post(door.url("/v1/purchases")).header("idempotency-key", "k")).await;
+    let office =
+        BoxOffice::start(Config { checkout_urls: vec![first.url(), second.url()], ..config() }).await;
+    office.wait_for_health(&second.url(), "unready").await;
+    office.wait_for_health(&first.url(), "up").await;
+    let reply =
+        testkit::send(office.http.post(office.url("/v1/purchases")).header("idempotency-key", "k")).await;
     assert_eq!(first.count("POST"), 1);
     reply
 }

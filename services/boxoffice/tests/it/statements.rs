@@ -1,4 +1,4 @@
-//! Tests how many records the front door reads for an event's card statements.
+//! Tests how many records the box office reads for an event's card statements.
 
 use std::collections::HashMap;
 
@@ -9,7 +9,7 @@ use boxoffice::Config;
 use serde_json::{Value, json};
 
 use crate::audit::{price, purchase};
-use crate::stub::{FrontDoor, Stub, config};
+use crate::stub::{BoxOffice, Stub, config};
 
 /// Starts a stub of all services, for an event whose purchases have the ids `0`, `1` and so on. Each has its
 /// own buyer, and later buyers come first in the alphabet.
@@ -50,10 +50,10 @@ fn buyer(number: usize) -> String {
 
 /// Returns the statements, and the queries that checkout got. Inventory and billing are unreachable.
 async fn read_statements(shop: Stub) -> (Vec<Value>, Vec<String>) {
-    let door =
-        FrontDoor::start(Config { checkout_urls: vec![shop.url()], gateway_url: shop.url(), ..config() })
+    let office =
+        BoxOffice::start(Config { checkout_urls: vec![shop.url()], gateway_url: shop.url(), ..config() })
             .await;
-    let response = door.get_json("/v1/audit/gala/statements").await;
+    let response = office.get_json("/v1/audit/gala/statements").await;
     let statements = response["statements"].as_array().unwrap_or_else(|| panic!("{response}")).clone();
 
     let requests = shop.requests();

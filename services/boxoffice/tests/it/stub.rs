@@ -1,5 +1,4 @@
-//! Test support: stub services that record their requests, and a real front door (the shop's edge service)
-//! that proxies to them.
+//! Test support: stub services that record their requests, and a real box office that proxies to them.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -197,18 +196,18 @@ pub(crate) fn config() -> Config {
     }
 }
 
-/// A running front door, with an HTTP client.
-pub(crate) struct FrontDoor {
+/// A running box office, with an HTTP client.
+pub(crate) struct BoxOffice {
     pub(crate) addr: SocketAddr,
     pub(crate) http: reqwest::Client,
     pub(crate) shutdown: CancellationToken,
     running: Option<Running>,
 }
 
-impl FrontDoor {
+impl BoxOffice {
     pub(crate) async fn start(config: Config) -> Self {
         let shutdown = CancellationToken::new();
-        let running = boxoffice::start(config, shutdown.clone()).await.expect("a front door");
+        let running = boxoffice::start(config, shutdown.clone()).await.expect("a box office");
         let http = reqwest::Client::builder().no_proxy().build().expect("a client");
         Self { addr: running.addr, http, shutdown, running: Some(running) }
     }
@@ -244,7 +243,7 @@ impl FrontDoor {
     }
 }
 
-impl Drop for FrontDoor {
+impl Drop for BoxOffice {
     fn drop(&mut self) {
         self.shutdown.cancel();
     }

@@ -1,4 +1,4 @@
-//! Tests how the front door reports the shop's state: its readiness check, the topology (all instances and
+//! Tests how the box office reports the shop's state: its readiness check, the topology (all instances and
 //! their health), and the server-sent events of `/v1/stream`.
 
 use std::sync::Arc;
@@ -16,26 +16,26 @@ use service_kit::Hosts;
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 
-use crate::stub::{FrontDoor, Mode, Stub, config, leader_routes, lock_args};
+use crate::stub::{BoxOffice, Mode, Stub, config, leader_routes, lock_args};
 
 /// Shorter than the 4 seconds for which a graceful shutdown drains in-flight requests.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
-/// The front door's limit on concurrent streams.
+/// The box office's limit on concurrent streams.
 const STREAMS_MAX: usize = 256;
 
 #[tokio::test]
-async fn the_front_door_is_ready_when_a_purchase_would_work() {
+async fn the_box_office_is_ready_when_a_purchase_would_work() {
     let services = Stub::echo("all");
     let node = Stub::start(leader_routes(1));
 
     // The lock cluster alone is not enough.
-    let door = FrontDoor::start(Config { cluster: lock_args(vec![node.url()]), ..config() }).await;
-    let response = door.get("/readyz").await;
+    let office = BoxOffice::start(Config { cluster: lock_args(vec![node.url()]), ..config() }).await;
+    let response = office.get("/readyz").await;
     assert_eq!(response.status(), 503);
 
     // One stub stands in for all four services.
     let urls = || vec![services.url()];
-    let door = FrontDoor::start(Config {
+    let office = BoxOffice::start(Config {
         checkout_urls: urls(),
         inventory_urls: urls(),
         billing_urls: urls(),
@@ -45,11 +45,11 @@ async fn the_front_door_is_ready_when_a_purchase_would_work() {
     })
     .await;
     testkit::eventually(DEADLINE, "ready", async || {
-        (door.get("/readyz").await.status() == 200).then_some(())
+        (office.get("/readyz").await.status() == 200).then_some(())
     })
     .await;
 
-    let topology = door.get_json("/v1/topology").await;
+    let topology = office.get_json("/v1/topology").await;
     assert_eq!(topology["cluster"]["leader"], 1);
     assert_eq!(topology["cluster"]["term"], 3);
     assert_eq!(topology["services"].as_array().map(Vec::len), Some(4));
@@ -85,27 +85,27 @@ async fn the_status_of_a_lock_node_is_read_again_while_a_check_waits_for_a_major
     let routes = Router::new().route("/v1/cluster", get(status)).route("/readyz", get(ready));
     let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let node = service_kit::serve(listener, routes, Hosts::default(), CancellationToken::new());
-    let door =
-        FrontDoor::start(Config { cluster: lock_args(vec![format!("http://{}", node.addr)]), ..config() })
+    let office =
+        BoxOffice::start(Config { cluster: lock_args(vec![format!("http://{}", node.addr)]), ..config() })
             .await;
 
     // Each check also reads the status once. A lead of more than two must come from polling during a check.
     testkit::eventually(DEADLINE, "more status reads than checks", async || {
-        let term = door.get_json("/v1/topology").await["cluster"]["term"].as_u64()?;
+        let term = office.get_json("/v1/topology").await["cluster"]["term"].as_u64()?;
         (term > readiness_checks.load(SeqCst) + 2).then_some(())
     })
     .await;
 }
 
 #[tokio::test]
-async fn the_stream_tells_what_changes_and_ends_with_the_front_door() {
+async fn the_stream_tells_what_changes_and_ends_with_the_box_office() {
     let event = json!({"id": "gala", "name": "Gala", "capacity": 2, "available": 2});
     let inventory = Stub::start(Router::new().route("/v1/events/gala", get(async move || Json(event))));
     let node = Stub::start(leader_routes(1));
     let config =
         Config { inventory_urls: vec![inventory.url()], cluster: lock_args(vec![node.url()]), ..config() };
-    let door = FrontDoor::start(config).await;
-    let mut stream = door.get("/v1/stream?event_id=gala").await;
+    let office = BoxOffice::start(config).await;
+    let mut stream = office.get("/v1/stream?event_id=gala").await;
     assert_eq!(stream.headers()["content-type"], "text/event-stream");
 
     let mut text = String::new();
@@ -125,7 +125,7 @@ async fn the_stream_tells_what_changes_and_ends_with_the_front_door() {
     assert_eq!(last_event(&text, "stock").map(|stock| stock["available"].clone()), Some(json!(2)));
     assert_eq!(text.matches("event: stock").count(), 1, "unchanged stock is not sent again");
 
-    let read_during_shutdown = async { tokio::join!(read_to_end(&mut stream), door.stop()) };
+    let read_during_shutdown = async { tokio::join!(read_to_end(&mut stream), office.stop()) };
     tokio::time::timeout(SHUTDOWN_TIMEOUT, read_during_shutdown)
         .await
         .expect("an open stream does not delay the shutdown");
@@ -141,10 +141,10 @@ fn counting_inventory() -> Stub {
 #[tokio::test]
 async fn one_read_of_the_stock_serves_all_streams_of_an_event() {
     let inventory = counting_inventory();
-    let door = FrontDoor::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
+    let office = BoxOffice::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
     let mut streams = Vec::new();
     for _ in 0..20 {
-        streams.push((door.get("/v1/stream?event_id=gala").await, String::new()));
+        streams.push((office.get("/v1/stream?event_id=gala").await, String::new()));
     }
 
     // A stream may skip a read if the machine stalls, so there are several tries.
@@ -164,22 +164,22 @@ async fn one_read_of_the_stock_serves_all_streams_of_an_event() {
 #[tokio::test]
 async fn a_new_stream_gets_no_old_stock_and_the_reads_end_with_the_last_stream() {
     let inventory = counting_inventory();
-    let door = FrontDoor::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
+    let office = BoxOffice::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
     let reads = || inventory.count("GET /v1/events/gala");
-    let mut first = door.get("/v1/stream?event_id=gala").await;
+    let mut first = office.get("/v1/stream?event_id=gala").await;
     first_stock_from(&mut first, &mut String::new(), 0).await;
 
     // Once another read has begun, the last successful one is over.
     inventory.set_mode(Mode::DropsResponses);
     let reads_before = reads();
     testkit::eventually(DEADLINE, "a failed read", async || (reads() > reads_before).then_some(())).await;
-    let second = door.get("/v1/stream?event_id=gala&end_after=0.3s").await.text().await.expect("a body");
+    let second = office.get("/v1/stream?event_id=gala&end_after=0.3s").await.text().await.expect("a body");
     assert_eq!(last_event(&second, "stock"), None);
 
     // Another event's reads serve as the clock.
     drop(first);
     inventory.set_mode(Mode::Healthy);
-    let mut other = door.get("/v1/stream?event_id=ball").await;
+    let mut other = office.get("/v1/stream?event_id=ball").await;
     let mut text = String::new();
     for _ in 0..10 {
         let reads_before = reads();
@@ -205,7 +205,7 @@ async fn a_sale_to_a_phone_is_on_the_stream_and_has_the_strategy_of_its_event() 
         (StatusCode::CREATED, Json(purchase))
     };
     let checkout = Stub::start(Router::new().route("/v1/purchases", post(sell)));
-    let door = FrontDoor::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let office = BoxOffice::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
 
     // An event id of the form `room-<strategy>-<suffix>` selects the strategy.
     let order = json!({
@@ -213,46 +213,47 @@ async fn a_sale_to_a_phone_is_on_the_stream_and_has_the_strategy_of_its_event() 
         "items": [{"event_id": "room-raft-early-1", "quantity": 1}],
         "card": "card_ok"
     });
-    let response = door.http.post(door.url("/v1/purchases")).json(&order).send().await.expect("a response");
+    let response =
+        office.http.post(office.url("/v1/purchases")).json(&order).send().await.expect("a response");
     assert_eq!(response.json::<Value>().await.expect("JSON")["buyer"], "ana");
 
     let requests = checkout.requests();
     let forwarded = requests.iter().find(|request| request.line.starts_with("POST")).expect("a purchase");
     assert_eq!(forwarded.headers["lock-strategy"], "raft-early");
 
-    let mut stream = door.get("/v1/stream").await;
+    let mut stream = office.get("/v1/stream").await;
     let sale = "event: sales\ndata: [{\"event_id\":\"room-raft-early-1\",\"buyer\":\"ana\"";
     read_until(&mut stream, &mut String::new(), sale).await;
 }
 
 #[tokio::test]
 async fn a_lab_is_on_the_stream_until_a_round_starts() {
-    let door = FrontDoor::start(config()).await;
+    let office = BoxOffice::start(config()).await;
     let show_lab = async |lab: Value| {
-        door.http.put(door.url("/v1/lab")).json(&lab).send().await.expect("a response").status().as_u16()
+        office.http.put(office.url("/v1/lab")).json(&lab).send().await.expect("a response").status().as_u16()
     };
     let mut lab = json!({"title": "Lab 1", "question": "How many?", "guesses": ["1. <b>one</b>"]});
     assert_eq!(show_lab(lab.clone()).await, 204);
     lab["guesses"] = json!("one");
     assert_eq!(show_lab(lab).await, 400);
 
-    let mut stream = door.get("/v1/stream").await;
+    let mut stream = office.get("/v1/stream").await;
     let mut text = String::new();
     read_until(&mut stream, &mut text, "event: lab\ndata: {\"title\":\"Lab 1\"").await;
 
     let round = json!({"strategy": "none", "capacity": 1, "buyers": 1});
-    let started = door.http.post(door.url("/v1/rounds")).json(&round).send().await.expect("a response");
+    let started = office.http.post(office.url("/v1/rounds")).json(&round).send().await.expect("a response");
     assert_eq!(started.status(), 202);
     read_until(&mut stream, &mut text, "event: lab\ndata: null").await;
 }
 
 #[tokio::test]
 async fn the_oldest_stream_ends_when_too_many_pages_are_open() {
-    let door = FrontDoor::start(config()).await;
-    let mut oldest = door.get("/v1/stream").await;
+    let office = BoxOffice::start(config()).await;
+    let mut oldest = office.get("/v1/stream").await;
     let mut others = Vec::new();
     for _ in 0..STREAMS_MAX {
-        let stream = door.get("/v1/stream").await;
+        let stream = office.get("/v1/stream").await;
         assert_eq!(stream.status(), 200);
         others.push(stream);
     }

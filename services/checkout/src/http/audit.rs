@@ -1,4 +1,4 @@
-//! Handlers that supply the audit, which the front door (the shop's edge service) runs.
+//! Handlers that supply the audit, which the box office runs.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,7 +1,6 @@
-//! Handlers that supply the front door's metrics.
+//! Handlers that supply the box office's metrics.
 //!
-//! The front door is the shop's edge service. It has no access to checkout's database, so it reads these
-//! counts over HTTP.
+//! The box office has no access to checkout's database, so it reads these counts over HTTP.
 
 use axum::Json;
 use axum::extract::State;

@@ -45,9 +45,9 @@ fn every_error_is_documented_and_nothing_else_is() {
 
     // Other components build these errors, so they are listed by status and slug.
     let inventory_slugs = ["contended", "inventory-unavailable"];
-    let front_door_slugs = ["event-on-stage", "checkout-unavailable"];
+    let box_office_slugs = ["event-on-stage", "checkout-unavailable"];
     let unavailable =
-        GuardError::SLUGS.into_iter().chain(inventory_slugs).chain(front_door_slugs).map(|slug| (503, slug));
+        GuardError::SLUGS.into_iter().chain(inventory_slugs).chain(box_office_slugs).map(|slug| (503, slug));
     let header_errors =
         [(400, "unknown-strategy"), (400, "idempotency-key-missing"), (400, "idempotency-key-invalid")];
 

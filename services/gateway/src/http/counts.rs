@@ -1,4 +1,4 @@
-//! Reports the references (payment ids) that were charged more than once, for the front door's metrics.
+//! Reports the references (payment ids) that were charged more than once, for the box office's metrics.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,4 +1,4 @@
-//! The handler for seat counts, which the front door (the edge service) exports as metrics.
+//! The handler for seat counts, which the box office exports as metrics.
 
 use axum::Json;
 use axum::extract::State;

@@ -165,7 +165,7 @@ impl LockService<'_> {
             // asks.
             Self::RaftCut { .. } => {
                 for member in MEMBER_IDS {
-                    shop.front_door.cut_off(member, None).await?;
+                    shop.box_office.cut_off(member, None).await?;
                 }
             }
         }
@@ -183,12 +183,12 @@ impl LockService<'_> {
             }
             Self::RaftIntact => {
                 let leader = shop.wait_for_leader().await?;
-                shop.front_door.cut_off(leader, None).await?;
+                shop.box_office.cut_off(leader, None).await?;
                 shop.wait_for_leader_except(Some(leader)).await.map(drop)
             }
             Self::RaftCut { leader } => {
                 for follower in MEMBER_IDS.into_iter().filter(|member| member != leader) {
-                    shop.front_door.reconnect(follower).await?;
+                    shop.box_office.reconnect(follower).await?;
                 }
                 shop.wait_for_leader_except(Some(*leader)).await.map(drop)
             }
@@ -215,7 +215,7 @@ impl LockService<'_> {
     ) -> anyhow::Result<bool> {
         let (Self::RaftIntact, Some(token)) = (self, holder) else { return Ok(false) };
         let token = token.parse()?;
-        let logs = shop.front_door.raft_logs().await?;
+        let logs = shop.box_office.raft_logs().await?;
         let mut histories = logs.iter().map(|log| grant_history(&log.entries, lock, token));
         Ok(!histories.any(|history| matches!(history, GrantHistory::GrantedTwice(_))))
     }

@@ -31,7 +31,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 pub(super) struct SeparateShop {
     process: Child,
     /// A client for the shop's public API.
-    pub(super) front_door: Shop,
+    pub(super) box_office: Shop,
 }
 
 impl SeparateShop {
@@ -51,7 +51,7 @@ impl SeparateShop {
                 break url.to_owned();
             }
         };
-        Ok(Self { process, front_door: Shop::new(&url)? })
+        Ok(Self { process, box_office: Shop::new(&url)? })
     }
 
     pub(super) async fn stop(mut self) -> anyhow::Result<()> {
@@ -60,7 +60,7 @@ impl SeparateShop {
 
     pub(super) async fn create_one_seat_event(&self, strategy: Strategy) -> anyhow::Result<Plan> {
         let plan = Plan { capacity: 1, storm: None, ..Plan::new(RunId::fresh(), strategy) };
-        self.front_door.prepare(&plan).await?;
+        self.box_office.prepare(&plan).await?;
         Ok(plan)
     }
 
@@ -72,7 +72,7 @@ impl SeparateShop {
         buyer: u32,
         retry_for: Duration,
     ) -> anyhow::Result<Buyer> {
-        let urls = self.front_door.instances("inventory").await?;
+        let urls = self.box_office.instances("inventory").await?;
         let url =
             urls.into_iter().nth(buyer as usize).context("the shop needs two instances of inventory")?;
         let instance = Shop::new(&url)?.without_retries();
@@ -96,7 +96,7 @@ impl SeparateShop {
 
     /// Reads a lock from the lock cluster. The read is linearizable, so a deposed leader cannot answer it.
     pub(super) async fn raft_lock(&self, name: &str) -> anyhow::Result<RaftLock> {
-        let lock: Value = self.front_door.get("reading a lock", &format!("/v1/locks/{name}")).await?;
+        let lock: Value = self.box_office.get("reading a lock", &format!("/v1/locks/{name}")).await?;
         let token = lock["holder"]["fencing_token"].as_u64();
         Ok(RaftLock {
             token: token.map(|token| token.to_string()),
@@ -115,7 +115,7 @@ impl SeparateShop {
         let has_new_leader = async || {
             // A cached topology could name the leader from before Ana's grant.
             let topology: Value =
-                self.front_door.get("reading the leader", "/v1/topology?fresh=true").await?;
+                self.box_office.get("reading the leader", "/v1/topology?fresh=true").await?;
             match topology["cluster"]["leader"].as_u64() {
                 Some(id) if Some(id) != old_leader => Ok(new_leader.set(id).is_ok()),
                 _ => Ok(false),

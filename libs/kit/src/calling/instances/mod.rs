@@ -12,7 +12,7 @@
 //! | `identity_check.rs` | decides whether a URL leads to the wrong service |
 //! | `instance.rs` | sends a request to one instance |
 //!
-//! The choice of an instance for a request is left to [`Peer`](crate::Peer) and to the front door.
+//! The choice of an instance for a request is left to [`Peer`](crate::Peer) and to the box office.
 
 mod checks;
 mod discovery;

@@ -88,7 +88,7 @@ impl HttpService {
     }
 
     /// Makes the `detail` of `/readyz` say why checks have failed. By default it only names them, because the
-    /// front door shows each instance's `detail` to everyone.
+    /// box office shows each instance's `detail` to everyone.
     pub fn with_readiness_reasons(mut self) -> Self {
         self.checks.shows_reasons = true;
         self

@@ -1,5 +1,5 @@
 //! The body of `PUT /v1/lab`. A lab is a workshop experiment that runs in a terminal. It sends its question
-//! and result to the front door, so that the web page can show them.
+//! and result to the box office, so that the web page can show them.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

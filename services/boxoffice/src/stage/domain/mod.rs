@@ -1,4 +1,4 @@
-//! The rules of the stage (the front door's support for talks and workshops), without I/O.
+//! The rules of the stage (the box office's support for talks and workshops), without I/O.
 //!
 //! | module | what it is about |
 //! |---|---|

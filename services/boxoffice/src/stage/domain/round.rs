@@ -1,4 +1,4 @@
-//! The API types of a round, and their validation. A round is a short load test that the front door runs
+//! The API types of a round, and their validation. A round is a short load test that the box office runs
 //! against its own shop (`stage/workers/rounds.rs`).
 
 use buyers::{Plan, RoundProgress, RoundReport, RunId, StormPlan};

@@ -1,6 +1,6 @@
 //! The latest sales, for the web page: which buyer got which seat, and when the stock was read and written.
 //!
-//! A sale arrives with each 201 response that this front door proxies, and for a round or a room also from
+//! A sale arrives with each 201 response that this box office proxies, and for a round or a room also from
 //! checkout's records. It is kept once. Sales are numbered, and a reader passes the next number as a cursor.
 
 use std::collections::{HashSet, VecDeque};

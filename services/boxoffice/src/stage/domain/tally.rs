@@ -19,7 +19,7 @@ use super::sales::Sales;
 pub(crate) struct RoomView {
     /// The newest room. Null if there is none, or if the stage was cleared after it was created.
     pub(crate) event: Option<EventView>,
-    /// When the stage was last cleared, or else when the front door started. An older `event` may be over.
+    /// When the stage was last cleared, or else when the box office started. An older `event` may be over.
     pub(crate) cleared_at: DateTime<Utc>,
     /// When this snapshot was started.
     pub(crate) read_at: DateTime<Utc>,

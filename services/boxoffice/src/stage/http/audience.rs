@@ -22,7 +22,7 @@ pub(super) struct AudienceQuery {
     /// A random client id. The phone counts as connected for two minutes.
     #[param(min_length = 1, max_length = 64, example = "example-phone")]
     phone: Option<String>,
-    /// The id of a poll, or of a scene's event, whose result the phone may have missed. The front door keeps
+    /// The id of a poll, or of a scene's event, whose result the phone may have missed. The box office keeps
     /// the last 100 results until it restarts.
     #[param(example = "example-poll")]
     answered: Option<String>,
@@ -49,7 +49,7 @@ pub(super) async fn show(
 
 /// Open or close a poll, or reveal its correct answer.
 ///
-/// Only one poll runs at a time, and restarting the front door ends it. If its `page` reconnects and sends
+/// Only one poll runs at a time, and restarting the box office ends it. If its `page` reconnects and sends
 /// the same poll, the answers are kept.
 #[utoipa::path(
     put, path = "/v1/poll", tag = "audience", operation_id = "ask_poll", params(ForPage),
@@ -70,7 +70,7 @@ pub(super) async fn ask(
 
 /// Answer the poll.
 ///
-/// The front door keeps up to 2,000 phones and 2,000 answers. Beyond that, a new entry evicts one from the
+/// The box office keeps up to 2,000 phones and 2,000 answers. Beyond that, a new entry evicts one from the
 /// client (address and connection) that has sent the most. A client that invents ids can therefore distort
 /// the tally, but cannot lock others out.
 #[utoipa::path(

@@ -15,7 +15,7 @@ use crate::stage::state::Stage;
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct LabQuery {
-    /// Whether this repeats a question with the same `id`, in case the front door has restarted. A repeat is
+    /// Whether this repeats a question with the same `id`, in case the box office has restarted. A repeat is
     /// shown only if nothing was presented since the start, so it replaces nothing.
     #[param(example = false)]
     repeat: Option<bool>,

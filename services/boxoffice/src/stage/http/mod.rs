@@ -1,4 +1,4 @@
-//! The HTTP routes of the stage, the front door's support for talks and workshops.
+//! The HTTP routes of the stage, the box office's support for talks and workshops.
 
 mod audience;
 mod clear;

@@ -1,4 +1,4 @@
-//! `/v1/rounds`: starts and shows rounds, the short load tests that the front door runs against its own shop.
+//! `/v1/rounds`: starts and shows rounds, the short load tests that the box office runs against its own shop.
 
 use axum::Json;
 use axum::extract::State;

@@ -11,7 +11,7 @@
 //! | `scene` | the two purchases that run step by step, as in `/v1/scene` |
 //! | `audience` | the number of phones and their poll, as in `/v1/audience` |
 //! | `round` | the newest round with its progress |
-//! | `sales` | the sales since the last message; the first message has those that the front door still knows |
+//! | `sales` | the sales since the last message; the first message has those that the box office still knows |
 //!
 //! A shared *feed* (`stage/feed.rs`) looks for changes four times per second, and broadcasts them to all
 //! streams. The streams of one event also share its stock (`stage/workers/stock.rs`).
@@ -86,7 +86,7 @@ pub(super) async fn stream(
     let stock = event_id.map(|event_id| stage.stock.watch(&stage.app, event_id));
     let stock_events = stream::iter(stock).flatten().map(|json| Event::default().event("stock").data(json));
 
-    // The stream also ends with the front door; otherwise it would delay the shutdown.
+    // The stream also ends with the box office; otherwise it would delay the shutdown.
     let end = async move {
         // Keep the lock subscription and the page's registration for as long as the stream is open.
         let _guards = (locks, page);

@@ -1,4 +1,4 @@
-//! The parts of the stage (the front door's support for talks and workshops) that call the services.
+//! The parts of the stage (the box office's support for talks and workshops) that call the services.
 
 pub(crate) mod page_faults;
 pub(crate) mod room;

@@ -1,5 +1,5 @@
 //! Disarms the fault points (fault injection hooks) that a page has armed, when its browser tab is closed or
-//! the front door stops. Otherwise a demonstration could leave the shop broken.
+//! the box office stops. Otherwise a demonstration could leave the shop broken.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -1,7 +1,7 @@
 //! Reads the room, the event that a talk's audience buys on its phones: its stock, and its sales.
 //!
 //! All phones and pages share one snapshot, cached for half a second. It comes from the services' records,
-//! so it includes purchases that finished in the background or before this front door started. Each refresh
+//! so it includes purchases that finished in the background or before this box office started. Each refresh
 //! adds these to the recent sales, from which the pages get them too.
 
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Runs rounds (short load tests) one at a time, in the background, through the front door itself.
+//! Runs rounds (short load tests) one at a time, in the background, through the box office itself.
 //!
 //! Concurrent rounds on one machine would distort each other's measurements. The last fifty are kept in
 //! memory.
@@ -19,10 +19,10 @@ use crate::stage::domain::sales::Sales;
 use crate::state::AppState;
 
 const HISTORY_MAX: usize = 50;
-/// How long a round's result waits for the sales whose responses did not pass the front door.
+/// How long a round's result waits for the sales whose responses did not pass the box office.
 const SALES_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The recent rounds of this front door, newest first. Cheap to clone.
+/// The recent rounds of this box office, newest first. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Rounds {
     shop: Shop,
@@ -115,7 +115,7 @@ impl Rounds {
                 Err(error) => (RoundStatus::Failed, None, Some(error.to_string())),
             },
             () = self.app.shutdown.cancelled() => {
-                (RoundStatus::Failed, None, Some("the front door was stopped".to_owned()))
+                (RoundStatus::Failed, None, Some("the box office was stopped".to_owned()))
             }
         };
 

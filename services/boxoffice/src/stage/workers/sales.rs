@@ -1,4 +1,4 @@
-//! Reads an event's sales from checkout's records. These are complete, whereas the front door misses the
+//! Reads an event's sales from checkout's records. These are complete, whereas the box office misses the
 //! response of a buyer who disconnects, and of a purchase that finishes in the background.
 
 use std::time::Duration;

@@ -22,7 +22,7 @@ const SALE_STATUS: i64 = 201;
 /// A purchase, with the columns that only the audit reads.
 #[derive(sqlx::FromRow)]
 pub(super) struct Row {
-    // `Purchase` does not validate these two columns, and the front door cannot parse invalid values.
+    // `Purchase` does not validate these two columns, and the box office cannot parse invalid values.
     #[sqlx(try_from = "String")]
     purchase_id: PurchaseId,
     #[sqlx(try_from = "String")]

@@ -62,7 +62,7 @@ async fn the_shop_uses_the_lock_client_token_and_does_not_expose_it() {
         assert!(reply.is_success(), "{reply:?}");
     }
 
-    // The front door can read the cluster's state, but does not reveal the token.
+    // The box office can read the cluster's state, but does not reveal the token.
     let topology = testkit::eventually(DEADLINE, "a topology with the leader", async || {
         let topology = api.get("/v1/topology").await.is(200).body;
         topology["cluster"]["leader"].is_u64().then_some(topology)
@@ -98,9 +98,9 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
         assert!(reply.body["detail"].as_str().unwrap().contains("client token"), "{}", reply.body);
         send_retrying(hold_request(api, unauthorized.addr.port(), "gala", "atomic")).await.is(201);
 
-        // A front door with the same settings is not ready, and names the variable to set.
+        // A box office with the same settings is not ready, and names the variable to set.
         let ports = api.ports();
-        let front_door = boxoffice::Config {
+        let box_office = boxoffice::Config {
             listen: ([127, 0, 0, 1], 0).into(),
             checkout_urls: ports.checkout.map(local_url).to_vec(),
             inventory_urls: ports.inventory.map(local_url).to_vec(),
@@ -109,10 +109,10 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
             cluster,
             ..defaults()
         };
-        let front_door = boxoffice::start(front_door, shutdown.clone()).await.unwrap();
-        let status = testkit::eventually(DEADLINE, "the front door to report the refusal", async || {
+        let box_office = boxoffice::start(box_office, shutdown.clone()).await.unwrap();
+        let status = testkit::eventually(DEADLINE, "the box office to report the refusal", async || {
             let readiness =
-                send_retrying(api.request_on(front_door.addr.port(), Method::GET, "/readyz")).await;
+                send_retrying(api.request_on(box_office.addr.port(), Method::GET, "/readyz")).await;
             let detail = readiness.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
             detail.contains("LOCK_CLIENT_TOKEN").then_some(readiness.status)
         })
@@ -120,7 +120,7 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
         assert_eq!(status, 503);
 
         shutdown.cancel();
-        for service in [unauthorized, front_door] {
+        for service in [unauthorized, box_office] {
             service.join().await.unwrap();
         }
     }

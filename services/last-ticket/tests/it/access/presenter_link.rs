@@ -1,4 +1,4 @@
-//! A standalone front door, as under Docker Compose, prints a sign-in link for the presenter (the shop's
+//! A standalone box office, as under Docker Compose, prints a sign-in link for the presenter (the shop's
 //! administrator). The link has a one-time code, which the page exchanges for the presenter's token.
 
 use std::process::Stdio;
@@ -19,7 +19,7 @@ async fn the_printed_link_can_be_exchanged_for_the_token_only_once() {
     let shop = AllInOne::on_sqlite().await;
     let ports = shop.api.ports();
 
-    // Start a second front door, as its own process.
+    // Start a second box office, as its own process.
     let listen = format!("127.0.0.1:{}", testkit::free_ports(1)[0]);
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["boxoffice", "--listen", &listen, "--public-url", "shop.example/explore#log"]);
@@ -34,10 +34,10 @@ async fn the_printed_link_can_be_exchanged_for_the_token_only_once() {
         command.args([flag, &urls.join(",")]);
     }
     command.env("PRESENTER_TOKEN", TOKEN).env("RUST_LOG", "error");
-    let mut front_door = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut box_office = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
 
     // Read its output up to the link. The token itself must not appear.
-    let mut lines = BufReader::new(front_door.stdout.take().unwrap()).lines();
+    let mut lines = BufReader::new(box_office.stdout.take().unwrap()).lines();
     let code = loop {
         let line = timeout(DEADLINE, lines.next_line()).await.unwrap().unwrap().expect("a link");
         assert!(!line.contains(TOKEN), "{line}");

@@ -1,5 +1,5 @@
-//! The front door (the shop's edge service) as other machines see it. Administrative routes require the
-//! presenter's token, and the services' internal routes cannot be reached at all.
+//! The box office as other machines see it. Administrative routes require the presenter's token, and the
+//! services' internal routes cannot be reached at all.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -127,7 +127,7 @@ pub(crate) fn presenter_routes() -> impl Iterator<Item = (Method, String)> {
     })
 }
 
-/// A second front door, with a presenter's token.
+/// A second box office, with a presenter's token.
 struct PublicPort {
     server: Running,
     shutdown: CancellationToken,
@@ -151,7 +151,7 @@ impl PublicPort {
         let shutdown = CancellationToken::new();
         let server = boxoffice::start(config, shutdown.clone()).await.unwrap();
         let public = Self { server, shutdown, http: reqwest::Client::builder().no_proxy().build().unwrap() };
-        // A front door listens before it has checked the instances and found the leader of the lock cluster.
+        // A box office listens before it has checked the instances and found the leader of the lock cluster.
         wait_ready(DEADLINE, &public.url()).await;
         public
     }
@@ -174,7 +174,7 @@ impl PublicPort {
         (response.status().as_u16(), served_by.to_owned())
     }
 
-    /// Probes who may call a route. Retries inconclusive front door errors, such as "not ready".
+    /// Probes who may call a route. Retries inconclusive box office errors, such as "not ready".
     async fn caller(&self, service: &str, method: &str, path: &str) -> Caller {
         let path = fill_parameters(path, || "x".to_owned());
         eventually(DEADLINE, &format!("the callers of {method} {path} to be known"), async || {
@@ -201,7 +201,7 @@ async fn all_routes(api: &ApiClient) -> Vec<(&'static str, String, String)> {
     let ports = api.ports();
     let mut routes = Vec::new();
     for (service, port) in [
-        ("boxoffice", ports.front_door),
+        ("boxoffice", ports.box_office),
         ("checkout", ports.checkout[0]),
         ("inventory", ports.inventory[0]),
         ("billing", ports.billing[0]),
@@ -223,7 +223,7 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
     let public = PublicPort::open(shop.api.ports()).await;
     for (service, method, path) in all_routes(&shop.api).await {
         let route = format!("{method} {path}");
-        // The front door's document also lists the routes that it proxies.
+        // The box office's document also lists the routes that it proxies.
         let row = ROUTES.iter().find(|&&(owner, listed_route, caller)| {
             let is_proxied = service == "boxoffice" && caller != Nobody;
             listed_route == route && (owner == service || is_proxied)
@@ -237,7 +237,7 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn phones_reach_the_front_door_only() {
+async fn phones_reach_the_box_office_only() {
     if cfg!(not(target_os = "linux")) {
         return testkit::skip_on_this_system("127.0.0.2");
     }
@@ -251,7 +251,7 @@ async fn phones_reach_the_front_door_only() {
 
     // 127.0.0.2 stands in for an external address: it does not reach listeners bound to 127.0.0.1.
     let can_connect = |port| std::net::TcpStream::connect(("127.0.0.2", port)).is_ok();
-    assert!(can_connect(ports.front_door));
+    assert!(can_connect(ports.box_office));
     let internal_ports = [ports.checkout, ports.inventory, ports.billing].concat();
     let internal_ports =
         [&internal_ports[..], &[ports.gateway], &ports.lock_clients, &ports.lock_peers].concat();
@@ -323,7 +323,7 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
         ("/v1/locks?prefix=payment/&limit=1", "payment/…4a5968"),
         (format!("/v1/locks/{event}").as_str(), "a-holder"),
     ] {
-        // The front door says 503 during an election.
+        // The box office says 503 during an election.
         let try_get = async || Some(get(path).await).filter(|reply| reply.status != 503);
         let text = testkit::repeat_until("the lock cluster answers", try_get).await.is(200).body.to_string();
         assert!(text.contains(expected), "{path}: {text}");

@@ -163,8 +163,8 @@ impl<'a> QuietShop<'a> {
             recovery_every: HOUR,
             ..defaults()
         };
-        let front_door = boxoffice::Config {
-            listen: address(ports.front_door),
+        let box_office = boxoffice::Config {
+            listen: address(ports.box_office),
             checkout_urls: vec![local_url(ports.checkout[0])],
             inventory_urls: vec![local_url(ports.inventory[0])],
             billing_urls: vec![local_url(ports.billing[0])],
@@ -178,9 +178,9 @@ impl<'a> QuietShop<'a> {
             inventory::start(inventory, shutdown.clone()).await.unwrap(),
             billing::start(billing, shutdown.clone()).await.unwrap(),
             checkout::start(checkout, shutdown.clone()).await.unwrap(),
-            boxoffice::start(front_door, shutdown.clone()).await.unwrap(),
+            boxoffice::start(box_office, shutdown.clone()).await.unwrap(),
         ];
-        for port in [ports.inventory[0], ports.billing[0], ports.checkout[0], ports.front_door] {
+        for port in [ports.inventory[0], ports.billing[0], ports.checkout[0], ports.box_office] {
             wait_ready(DEADLINE, &local_url(port)).await;
         }
         Self { purchases: BTreeMap::new(), db, api: ApiClient::at(&ports), services, shutdown, lock_cluster }

@@ -62,7 +62,7 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     let (_stdout_reader, stdout) = full_pipe().await;
     let (_stderr_reader, stderr) = full_pipe().await;
     let shop = spawn(command.env("RUST_LOG", "info"), stdout, stderr);
-    wait_ready(DEADLINE, &format!("http://127.0.0.1:{}", ports.front_door)).await;
+    wait_ready(DEADLINE, &format!("http://127.0.0.1:{}", ports.box_office)).await;
 
     let event = api.event("gala", 10).await;
     for buyer in 0..10 {

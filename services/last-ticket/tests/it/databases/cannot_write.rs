@@ -21,11 +21,11 @@ async fn buy(api: &ApiClient, event: &EventId, buyer: &str, strategy: &str) -> R
     send_retrying(api.purchase(buyer, &order).header("lock-strategy", strategy)).await
 }
 
-/// Waits until `/readyz` returns `status` on the front door and every instance.
+/// Waits until `/readyz` returns `status` on the box office and every instance.
 async fn wait_for_readyz(api: &ApiClient, status: u16) {
     let ports = api.ports();
     let all_ports =
-        [&ports.checkout[..], &ports.inventory, &ports.billing, &[ports.gateway, ports.front_door]].concat();
+        [&ports.checkout[..], &ports.inventory, &ports.billing, &[ports.gateway, ports.box_office]].concat();
     for port in all_ports {
         eventually(DEADLINE, &format!("{status} from /readyz on port {port}"), async || {
             let reply = send_retrying(api.request_on(port, Method::GET, "/readyz")).await;

@@ -84,7 +84,7 @@ impl Sale {
         self.wait_for_more_sales().await;
         let ports = self.api.ports();
         for port in
-            [ports.checkout, ports.inventory, ports.billing, [ports.gateway, ports.front_door]].concat()
+            [ports.checkout, ports.inventory, ports.billing, [ports.gateway, ports.box_office]].concat()
         {
             wait_ready(DEADLINE, &local_url(port)).await;
         }

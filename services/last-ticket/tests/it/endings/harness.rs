@@ -163,8 +163,8 @@ impl Harness {
             recovery_every: Duration::from_millis(200),
             ..defaults()
         };
-        let front_door = boxoffice::Config {
-            listen: ([127, 0, 0, 1], ports.front_door).into(),
+        let box_office = boxoffice::Config {
+            listen: ([127, 0, 0, 1], ports.box_office).into(),
             checkout_urls: proxy("checkout", ports.checkout[0]).await,
             inventory_urls: vec![local_url(ports.inventory[0])],
             billing_urls: vec![local_url(ports.billing[0])],
@@ -179,11 +179,11 @@ impl Harness {
             inventory::start(inventory, shutdown.clone()),
             billing::start(billing, shutdown.clone()),
             checkout::start(checkout, shutdown.clone()),
-            boxoffice::start(front_door, shutdown.clone()),
+            boxoffice::start(box_office, shutdown.clone()),
         ] {
             services.push(start.await.unwrap());
         }
-        testkit::wait_ready(DEADLINE, &local_url(ports.front_door)).await;
+        testkit::wait_ready(DEADLINE, &local_url(ports.box_office)).await;
         Self {
             api: ApiClient::at(&ports),
             recording,

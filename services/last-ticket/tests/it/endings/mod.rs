@@ -70,7 +70,7 @@ impl Purchase {
         let completion = async {
             let try_purchase = async || try_send(self.request(api)).await.filter(is_final);
             let reply = eventually(DEADLINE, name, try_purchase).await;
-            // Let the front door wait: it polls less often than the test would, which matters with many
+            // Let the box office wait: it polls less often than the test would, which matters with many
             // concurrent purchases.
             api.get(&format!("/v1/audit/{name}?wait=30s")).await;
             (reply, api.settled_audit_within(&event, COMPLETION_TIMEOUT).await)

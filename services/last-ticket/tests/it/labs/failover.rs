@@ -47,7 +47,7 @@ async fn only_partitioned_unchecked_redis_oversells_and_the_users_redis_is_untou
     let user_redis = TcpListener::bind("127.0.0.1:0").unwrap();
     let redis_url = format!("redis://{}", user_redis.local_addr().unwrap());
     let shop = AllInOne::with_config(|config| config.lock_servers.redis_url = Some(redis_url.clone())).await;
-    let target = format!("127.0.0.1:{}", shop.api.ports().front_door);
+    let target = format!("127.0.0.1:{}", shop.api.ports().box_office);
     let variables = [
         ("PATH", bin_dir.path().to_str().unwrap()),
         ("TMPDIR", temp_dir.path().to_str().unwrap()),

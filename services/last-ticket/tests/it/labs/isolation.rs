@@ -279,7 +279,7 @@ async fn the_workshop_passes_the_url_on_fits_a_panel_and_keeps_earlier_progress(
 #[ignore = "slow"]
 async fn the_by_hand_block_works_with_a_shop_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
-    let url = format!("http://127.0.0.1:{}", shop.api.ports().front_door);
+    let url = format!("http://127.0.0.1:{}", shop.api.ports().box_office);
     let printed = run_expecting(0, &mut super::by_hand::block(13, &shop, &url)).await;
     assert!(printed.contains("transaction: sold "), "{printed}");
     assert!(printed.contains("serializable: sold 10 of 10"), "{printed}");

@@ -50,7 +50,7 @@ async fn the_labs_of_the_guide_run_in_its_shop_and_show_the_phones_the_right_ans
         let labs = commands(guide, "lab ");
         assert_eq!(labs.len(), 2, "{labs:?}");
         for words in labs {
-            let args = words[1..].join(" ").replace(":8080", &format!(":{}", ports.front_door));
+            let args = words[1..].join(" ").replace(":8080", &format!(":{}", ports.box_office));
             let mut lab = lab_in(folder.path(), &args.split(' ').collect::<Vec<_>>());
             let output = tokio::task::spawn_blocking(move || run_retrying(&mut lab)).await.unwrap();
             assert!(output.status.success(), "{words:?}: {output:?}");

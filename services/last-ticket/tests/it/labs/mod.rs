@@ -61,7 +61,7 @@ async fn shop_with_tokens() -> (AllInOne, String) {
         config.lock_token = Secret::new(LOCK_CLIENT_TOKEN);
     })
     .await;
-    let url = format!("http://127.0.0.1:{}", shop.api.ports().front_door);
+    let url = format!("http://127.0.0.1:{}", shop.api.ports().box_office);
     (shop, url)
 }
 
@@ -443,7 +443,7 @@ fn a_lab_that_does_not_exist_is_rejected_before_anything_starts() {
 #[ignore = "slow"]
 async fn the_page_of_the_target_shows_the_result() {
     let shop = AllInOne::on_sqlite().await;
-    let target = format!("127.0.0.1:{}", shop.api.ports().front_door);
+    let target = format!("127.0.0.1:{}", shop.api.ports().box_office);
     let link = format!("http://{target}/explore ");
     let from_browser = format!("{target}/explore?lang=en#money");
     let lab = move || run_to_success(&["6", "--guess", "1", "--target", &from_browser]);

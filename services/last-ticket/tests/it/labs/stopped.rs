@@ -127,9 +127,9 @@ async fn the_vote_of_a_waiting_lab_returns_after_a_restart_of_the_shop() {
 
     let mut teacher = Learner::spawn(&["lab", "1", "--target", &url], STANDARD_SIZE, folder.path(), &TOKENS);
     let id = poll_id(&shop).await;
-    let port = shop.api.ports().front_door;
+    let port = shop.api.ports().box_office;
     shop.stop().await;
-    let shop = AllInOne::with_config(|config| config.ports.front_door = port).await;
+    let shop = AllInOne::with_config(|config| config.ports.box_office = port).await;
     assert_eq!(poll_id(&shop).await, id, "phones send their answers again only for the same id");
 
     teacher.send_keys("\x03").await;

@@ -1,4 +1,4 @@
-//! One purchase is one trace, from the front door to the leader of the lock cluster.
+//! One purchase is one trace, from the box office to the leader of the lock cluster.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -104,7 +104,7 @@ fn grant_paths(spans: &HashMap<String, Span>) -> Option<(String, BTreeSet<String
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_cluster() {
+async fn a_purchase_is_one_trace_from_the_box_office_to_the_leader_of_the_lock_cluster() {
     let spans = Spans::default();
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -145,7 +145,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
-    // Checkout and the front door each report the 503.
+    // Checkout and the box office each report the 503.
     for (sampler, expected_errors) in [("always_on", &["503", "503"][..]), ("always_off", &[])] {
         let spans = Spans::default();
         let dir = tempfile::tempdir().unwrap();

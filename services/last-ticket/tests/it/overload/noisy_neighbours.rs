@@ -92,8 +92,8 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(api: &ApiClient, strategy: &s
     Some(())
 }
 
-/// The front door's unit tests cover the eviction rule. This test exceeds the vote limit, to check that the
-/// front door really tells clients apart by their connection.
+/// The box office's unit tests cover the eviction rule. This test exceeds the vote limit, to check that the
+/// box office really tells clients apart by their connection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn flooding_a_vote_neither_closes_it_nor_evicts_other_clients_votes() {

@@ -64,7 +64,7 @@ async fn the_rest_of_the_shop_responds_while_the_queues_are_full() {
 
     // The metrics count every rejection.
     let rejected = replies.iter().filter(|reply| reply.slug() == "overloaded").count() as u64;
-    let shedding_ports = [&ports.checkout[..], &[ports.front_door]].concat();
+    let shedding_ports = [&ports.checkout[..], &[ports.box_office]].concat();
     assert_eq!(sum_metric(api, &shedding_ports, "buyers_refused_total").await, rejected);
 
     // On a slow machine, the first buyers' lock waits can time out before the breakpoint is released.

@@ -21,7 +21,7 @@ async fn no_route_or_field_is_gone_without_an_upgrade_step() {
 
     let mut missing = Vec::new();
     for (part, port) in [
-        ("boxoffice", ports.front_door),
+        ("boxoffice", ports.box_office),
         ("checkout", ports.checkout[0]),
         ("inventory", ports.inventory[0]),
         ("billing", ports.billing[0]),

@@ -1,5 +1,5 @@
-//! The OpenAPI document of the front door (the edge service): its examples work, and it matches the upstream
-//! services' documents.
+//! The OpenAPI document of the box office: its examples work, and it matches the upstream services'
+//! documents.
 
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Invalid requests to the front door: each gets a clear error, and nothing is held, sold or charged.
+//! Invalid requests to the box office: each gets a clear error, and nothing is held, sold or charged.
 
 use reqwest::Method;
 use serde_json::json;

@@ -148,7 +148,7 @@ async fn an_error_body_starts_with_its_title_and_detail() {
     assert!(sold_out.body["note"].as_str().unwrap().starts_with("If seats become free"), "{}", sold_out.text);
     assert_eq!(buy("ben", "one-for-ana").await.text, sold_out.text);
 
-    // The front door adds an example to the first error, and generates the second itself.
+    // The box office adds an example to the first error, and generates the second itself.
     for problem in [buy("ben", "never-created").await, shop.api.get("/tickets").await] {
         let expected_prefix = format!(r#"{{"title":{},"detail":"#, problem.body["title"]);
         assert!(problem.text.starts_with(&expected_prefix), "{}", problem.text);

@@ -4,7 +4,7 @@
 //! | file | what it tests |
 //! |---|---|
 //! | [`first_purchase`] | the curl command in the startup message, and the examples in errors |
-//! | [`api_document`] | the front door's OpenAPI document and its examples |
+//! | [`api_document`] | the box office's OpenAPI document and its examples |
 //! | [`bad_input`] | invalid requests |
 //! | [`lenient_parsing`] | hand-typed variations of a request |
 //! | [`ignored_input`] | parameters and fields that the shop does not know |

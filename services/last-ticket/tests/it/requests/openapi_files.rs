@@ -20,7 +20,7 @@ async fn each_service_serves_the_document_in_its_file() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi");
 
     for (service, port) in [
-        ("boxoffice", ports.front_door),
+        ("boxoffice", ports.box_office),
         ("checkout", ports.checkout[0]),
         ("inventory", ports.inventory[0]),
         ("billing", ports.billing[0]),

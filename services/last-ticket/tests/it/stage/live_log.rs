@@ -1,4 +1,4 @@
-//! The Raft logs and quorum status of the lock cluster's members ("nodes" in the API), as the front door
+//! The Raft logs and quorum status of the lock cluster's members ("nodes" in the API), as the box office
 //! serves them to the web page.
 
 use reqwest::Method;
@@ -36,7 +36,7 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
         assert!(log["entries"].as_array().unwrap().iter().any(has_token), "{log}");
     }
 
-    // Poll, because the front door omits a member that responds slowly.
+    // Poll, because the box office omits a member that responds slowly.
     eventually(DEADLINE, "three nodes to answer beyond the end of their logs", async || {
         let body = api.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
         (body["nodes"].as_array()?.len() == MEMBERS).then_some(())

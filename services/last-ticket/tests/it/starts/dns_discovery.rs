@@ -1,4 +1,4 @@
-//! The front door discovers a service through DNS while its instance starts, stops and is replaced.
+//! The box office discovers a service through DNS while its instance starts, stops and is replaced.
 //!
 //! The test uses the payment gateway, which has no dependencies. `service-kit`'s unit tests cover discovery
 //! of several instances.
@@ -24,7 +24,7 @@ async fn an_instance_is_discovered_drained_and_replaced() {
     let ports = free_ports();
     let dir = tempfile::tempdir().unwrap();
     let api = ApiClient::at(&ports);
-    let _front_door = start(front_door_command(&ports, &local_url(ports.lock_clients[0]))).await;
+    let _box_office = start(box_office_command(&ports, &local_url(ports.lock_clients[0]))).await;
 
     // No gateway runs yet.
     eventually(DEADLINE, "the refusal names its cause", async || {
@@ -33,7 +33,7 @@ async fn an_instance_is_discovered_drained_and_replaced() {
     })
     .await;
 
-    // The front door discovers the first instance.
+    // The box office discovers the first instance.
     let mut first = start(gateway_command("gateway-abc", &ports, dir.path())).await;
     wait_for_gateways(&api, json!([["gateway-abc", "up"]])).await;
     let get_from_gateway = async |path| send_retrying(api.request_on(ports.gateway, Method::GET, path)).await;
@@ -67,12 +67,12 @@ async fn an_instance_is_discovered_drained_and_replaced() {
 #[tokio::test]
 async fn lock_cluster_urls_cannot_use_dns_discovery() {
     let ports = free_ports();
-    let mut command = front_door_command(&ports, &format!("dns+{}", local_url(ports.lock_clients[0])));
+    let mut command = box_office_command(&ports, &format!("dns+{}", local_url(ports.lock_clients[0])));
     let output = end_of(command.stderr(std::process::Stdio::piped()).spawn().unwrap(), None).await;
     assert!(String::from_utf8_lossy(&output.stderr).contains("not found by DNS"), "{output:?}");
 }
 
-/// Waits until the front door lists exactly the `expected` gateway instances, as `[name, health]` pairs.
+/// Waits until the box office lists exactly the `expected` gateway instances, as `[name, health]` pairs.
 async fn wait_for_gateways(api: &ApiClient, expected: Value) {
     eventually(DEADLINE, &expected.to_string(), async || {
         let topology = api.get("/v1/topology").await.body;
@@ -84,8 +84,8 @@ async fn wait_for_gateways(api: &ApiClient, expected: Value) {
     .await;
 }
 
-fn front_door_command(ports: &Ports, lock_url: &str) -> Command {
-    let mut command = service_command("boxoffice", ports.front_door);
+fn box_office_command(ports: &Ports, lock_url: &str) -> Command {
+    let mut command = service_command("boxoffice", ports.box_office);
     command.args(["--gateway-url", &format!("dns+http://localhost:{}", ports.gateway)]);
     command.args(["--checkout-urls", &local_url(ports.checkout[0])]);
     command.args(["--inventory-urls", &local_url(ports.inventory[0])]);

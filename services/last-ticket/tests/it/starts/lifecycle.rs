@@ -103,7 +103,7 @@ async fn shutdown_waits_for_neither_streams_nor_slow_cards_and_loses_no_purchase
 async fn the_startup_error_names_a_port_that_is_in_use() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
-    for port in [ports.front_door, ports.billing[1], ports.lock_clients[2], ports.lock_peers[0]] {
+    for port in [ports.box_office, ports.billing[1], ports.lock_clients[2], ports.lock_peers[0]] {
         let _listener = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
         let output = program::command(dir.path(), &ports).kill_on_drop(true).output();
         let output = tokio::time::timeout(DEADLINE, output).await.expect("the shop exits in time").unwrap();
@@ -126,7 +126,7 @@ async fn the_shop_accepts_only_allowed_host_names() {
     program.ready(DEADLINE).await;
     let api = ApiClient::at(&ports);
 
-    for port in [ports.front_door, ports.billing[1], ports.lock_clients[0]] {
+    for port in [ports.box_office, ports.billing[1], ports.lock_clients[0]] {
         for (host, status) in [("shop.example", 200), ("other.example", 421)] {
             let request = api.request_on(port, Method::GET, "/healthz").header("host", host);
             send_retrying(request).await.is(status);

@@ -35,8 +35,8 @@ struct Run {
 
 impl Shop {
     async fn start(dir: &Path) -> Self {
-        let mut ports = Ports { front_door: testkit::free_ports(1)[0], ..defaults() };
-        let mut process = command(dir, ports.front_door).stdout(Stdio::piped()).spawn().unwrap();
+        let mut ports = Ports { box_office: testkit::free_ports(1)[0], ..defaults() };
+        let mut process = command(dir, ports.box_office).stdout(Stdio::piped()).spawn().unwrap();
 
         // Read the reassigned ports from the startup message, up to its `stop` line.
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();

@@ -11,15 +11,15 @@ async fn three_services_host_the_lock_cluster_and_a_rejected_member_stops_its_ho
     let mut deployment = Deployment::start(Topology::Embedded).await;
     // This host has no `--lock-urls`, and is ready only if it can acquire locks.
     deployment.wait_ready(HOSTS[0]).await;
-    eventually(DEADLINE, "the front door to know each host", async || {
+    eventually(DEADLINE, "the box office to know each host", async || {
         let nodes = deployment.api.get("/v1/topology").await.body["cluster"]["nodes"].take();
         (0..3).all(|index| nodes[index]["hosted_by"].is_string()).then_some(())
     })
     .await;
 
-    // The front door remembers the host of a member that is down.
+    // The box office remembers the host of a member that is down.
     deployment.kill(HOSTS[1]).await;
-    let nodes = eventually(DEADLINE, "the front door to miss member 2", async || {
+    let nodes = eventually(DEADLINE, "the box office to miss member 2", async || {
         let nodes = deployment.api.get("/v1/topology").await.body["cluster"]["nodes"].take();
         nodes[1]["status"].is_null().then_some(nodes)
     })
@@ -32,7 +32,7 @@ async fn three_services_host_the_lock_cluster_and_a_rejected_member_stops_its_ho
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
+async fn the_box_office_is_not_ready_while_an_instance_has_a_wrong_url() {
     let mut deployment = Deployment::start(Topology::Embedded).await;
     let ports = deployment.api.ports().clone();
     let unused = local_url(testkit::free_ports(1)[0]);
@@ -59,7 +59,7 @@ async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
         let has_correct_url = urls.contains(',');
         if has_correct_url {
             let (service, _) = process;
-            let port = if service == "checkout" { ports.checkout[1] } else { ports.front_door };
+            let port = if service == "checkout" { ports.checkout[1] } else { ports.box_office };
             for buyer in 0..8 {
                 buy_after_restart(&deployment.api, port, &format!("buyer-{case}-{buyer}"), event).await;
             }

@@ -1,5 +1,5 @@
-//! The tests' HTTP client. It sends arbitrary requests to the front door (the shop's edge service), and reads
-//! the services' records directly, so that tests need not trust the shop's own audit.
+//! The tests' HTTP client. It sends arbitrary requests to the box office, and reads the services' records
+//! directly, so that tests need not trust the shop's own audit.
 //!
 //! Shorthands such as [`ApiClient::get`] use [`send_retrying`]. To send a request exactly once, use [`send`].
 
@@ -25,7 +25,7 @@ pub(crate) const LOCK_WAIT: Duration = Duration::from_secs(60);
 /// A lock session TTL that outlasts a machine stall and the resulting election.
 pub(crate) const LONG_SESSION_TTL: Duration = Duration::from_secs(60);
 
-/// An HTTP client for one shop's front door and internal ports.
+/// An HTTP client for one shop's box office and internal ports.
 #[derive(Debug, Clone)]
 pub(crate) struct ApiClient {
     /// The typed client that the load test also uses.
@@ -37,7 +37,7 @@ pub(crate) struct ApiClient {
 impl ApiClient {
     pub(crate) fn at(ports: &Ports) -> Self {
         Self {
-            shop: Shop::new(&local_url(ports.front_door)).unwrap(),
+            shop: Shop::new(&local_url(ports.box_office)).unwrap(),
             http: http_client(),
             ports: ports.clone(),
         }
@@ -47,9 +47,9 @@ impl ApiClient {
         &self.ports
     }
 
-    /// Builds a request to the front door.
+    /// Builds a request to the box office.
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        self.request_on(self.ports.front_door, method, path)
+        self.request_on(self.ports.box_office, method, path)
     }
 
     /// Builds a request to the component on `port`.
@@ -233,7 +233,7 @@ impl ApiClient {
         customize: impl Fn(RequestBuilder) -> RequestBuilder,
     ) -> Reply {
         repeat_until(&format!("the lock cluster's leader answers {method} {path}"), async || {
-            // Try all members, the leader first: just after a start, the front door may still name an earlier
+            // Try all members, the leader first: just after a start, the box office may still name an earlier
             // leader.
             let mut ports = self.ports.lock_clients.to_vec();
             let leader_index = self.lock_leader().await as usize - 1;

@@ -24,7 +24,7 @@ pub(crate) struct ShopConsole {
 }
 
 impl ShopConsole {
-    /// Starts a shop that logs only the warnings of its front door.
+    /// Starts a shop that logs only the warnings of its box office.
     pub(crate) async fn start_quiet(command: &mut Command) -> Self {
         Self::start(command.env("RUST_LOG", "off,boxoffice=warn")).await
     }

@@ -86,8 +86,8 @@ impl Deployment {
             }
         }
 
-        let front_door = deployment.api.shop.base().to_owned();
-        wait_ready(DEADLINE, &front_door).await;
+        let box_office = deployment.api.shop.base().to_owned();
+        wait_ready(DEADLINE, &box_office).await;
         deployment
     }
 
@@ -192,7 +192,7 @@ impl Deployment {
                 command.args(["--billing-urls", &url_list(&ports.billing)]);
                 command.args(["--gateway-url", &url_list(&[ports.gateway])]);
                 command.args(["--lock-urls", &url_list(&ports.lock_clients)]);
-                ports.front_door
+                ports.box_office
             }
             "inventory" => {
                 self.add_service_flags(&mut command, name);

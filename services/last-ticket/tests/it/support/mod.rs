@@ -7,7 +7,7 @@
 //! | [`program`] | the whole shop as a child process |
 //! | [`console`] | that process's startup message and log |
 //! | [`deployment`] | one process per instance, so that each can be killed |
-//! | [`client`] | the HTTP client for the front door and the services' records |
+//! | [`client`] | the HTTP client for the box office and the services' records |
 //! | [`crowd`] | concurrent buyers |
 
 pub(crate) mod all_in_one;

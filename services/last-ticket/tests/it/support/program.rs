@@ -9,7 +9,7 @@ use tokio::process::Command;
 /// Builds the command line of a shop in this folder, on these ports.
 pub(crate) fn command(data_dir: &Path, ports: &Ports) -> Command {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
-    command.arg("--data-dir").arg(data_dir).args(["--port", &ports.front_door.to_string()]);
+    command.arg("--data-dir").arg(data_dir).args(["--port", &ports.box_office.to_string()]);
     for (flag, ports) in [
         ("--checkout-ports", &ports.checkout[..]),
         ("--inventory-ports", &ports.inventory),
@@ -49,6 +49,6 @@ pub(crate) async fn start_with_file_size_limit(data_dir: &Path, ports: &Ports) -
 pub(crate) async fn spawn(command: Command, ports: &Ports) -> Program {
     let mut program = Program::spawn("last-ticket", command).unwrap();
     let url = program.ready(DEADLINE).await;
-    assert_eq!(url, format!("http://127.0.0.1:{}", ports.front_door));
+    assert_eq!(url, format!("http://127.0.0.1:{}", ports.box_office));
     program
 }

@@ -43,7 +43,7 @@ pub(crate) struct SceneView {
     scene: Option<Scene>,
 }
 
-/// The scene of this front door.
+/// The scene of this box office.
 #[derive(Default)]
 pub(crate) struct Scenes {
     /// The published copy of the scene, which the pages show and which collects the votes.
@@ -65,7 +65,7 @@ struct RunningScene {
 }
 
 impl Scenes {
-    /// Polls the scene until the front door stops.
+    /// Polls the scene until the box office stops.
     pub(crate) async fn run(&self, state: &AppState, pages: &Pages) {
         repeat(POLL_INTERVAL, state.shutdown.clone(), move || self.poll(state, pages)).await;
         self.end(state).await;

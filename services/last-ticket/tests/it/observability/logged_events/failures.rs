@@ -165,19 +165,19 @@ async fn a_fatal_error_is_json_only_if_that_format_was_requested() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_fault_is_not_logged_as_cleared_while_an_instance_may_still_have_it() {
-    // A second front door knows one real inventory instance, and one that does not respond.
+    // A second box office knows one real inventory instance, and one that does not respond.
     let (shop, shop_api) = ShopLog::start("off").await;
     let ports = free_ports();
     let mut command = testkit::command(testkit::binary("last-ticket"));
-    command.args(["boxoffice", "--listen", &format!("127.0.0.1:{}", ports.front_door)]);
+    command.args(["boxoffice", "--listen", &format!("127.0.0.1:{}", ports.box_office)]);
     let instances = [shop_api.ports().inventory[0], ports.inventory[0]];
     command.env("INVENTORY_URLS", instances.map(local_url).join(","));
     for name in ["CHECKOUT_URLS", "BILLING_URLS", "GATEWAY_URL", "LOCK_URLS"] {
         command.env(name, local_url(ports.gateway));
     }
-    let path = shop.dir.path().join("front-door.log");
+    let path = shop.dir.path().join("boxoffice.log");
     command.stdout(std::process::Stdio::null()).stderr(std::fs::File::create(&path).unwrap());
-    let _front_door = command.kill_on_drop(true).spawn().unwrap();
+    let _box_office = command.kill_on_drop(true).spawn().unwrap();
 
     let api = ApiClient::at(&ports);
     let log = eventually(DEADLINE, "a line about the clearing", async || {

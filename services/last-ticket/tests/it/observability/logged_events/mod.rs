@@ -135,7 +135,7 @@ async fn each_hold_of_a_crowd_is_logged_or_counted() {
 #[ignore = "slow"]
 async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_rejected() {
     let (mut log, api) = ShopLog::start("").await;
-    let shop = buyers::Shop::new(&format!("http://127.0.0.1:{}", api.ports().front_door)).unwrap();
+    let shop = buyers::Shop::new(&format!("http://127.0.0.1:{}", api.ports().box_office)).unwrap();
 
     // Pause a lock holder until its session expires, and then let it write.
     let plan = buyers::Plan::new(buyers::RunId::fresh(), ticketing_types::Strategy::Raft);

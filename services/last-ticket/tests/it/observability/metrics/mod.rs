@@ -1,4 +1,4 @@
-//! The front door's metrics agree with the audit, and the alert rules use only metrics that exist.
+//! The box office's metrics agree with the audit, and the alert rules use only metrics that exist.
 
 mod sales;
 
@@ -27,9 +27,9 @@ async fn metrics_text(api: &ApiClient, port: u16) -> String {
     response.error_for_status().unwrap().text().await.unwrap()
 }
 
-/// Reads the front door's metrics.
+/// Reads the box office's metrics.
 async fn scrape(api: &ApiClient) -> Series {
-    let text = metrics_text(api, api.ports().front_door).await;
+    let text = metrics_text(api, api.ports().box_office).await;
     text.lines().filter_map(parse_sample).collect()
 }
 
@@ -195,7 +195,7 @@ async fn assert_rules_name_exported_metrics(api: &ApiClient) {
 
     for selector in selectors {
         let ports = api.ports();
-        let port = if selector.contains("lock-node") { ports.lock_clients[1] } else { ports.front_door };
+        let port = if selector.contains("lock-node") { ports.lock_clients[1] } else { ports.box_office };
         let line = format!("\n{selector}");
         eventually(DEADLINE, selector, async || metrics_text(api, port).await.find(&line)).await;
     }

@@ -46,9 +46,9 @@ async fn wait_unready(api: &ApiClient, port: u16, text: &str) -> String {
     .await
 }
 
-/// Checks that a purchase is rejected at the front door, and at this instance of checkout.
+/// Checks that a purchase is rejected at the box office, and at this instance of checkout.
 async fn assert_does_not_sell(api: &ApiClient, checkout_port: u16) {
-    for port in [api.ports().front_door, checkout_port] {
+    for port in [api.ports().box_office, checkout_port] {
         let request = api.request_on(port, Method::POST, "/v1/purchases").header("idempotency-key", "k");
         let reply = testkit::send(request.json(&cart("ana", "card_ok", &["gala"]))).await;
         reply.problem(503, "database-mismatch");
@@ -194,37 +194,37 @@ for_each_engine! {
         let ports = api.ports().clone();
         api.event("gala", 5).await;
 
-        // Before any sale, only the front door can see that checkout has two databases.
+        // Before any sale, only the box office can see that checkout has two databases.
         shop.restart_with(("checkout", 2), "--database-url", &other_database[0]).await;
-        wait_unready(&api, ports.front_door, "two instances of checkout use different databases").await;
+        wait_unready(&api, ports.box_office, "two instances of checkout use different databases").await;
         let purchase = api.purchase("k", &cart("ana", "card_ok", &["gala"]));
         testkit::send(purchase).await.problem(503, "database-mismatch");
         shop.kill(("checkout", 2)).await;
-        wait_ready(DEADLINE, &local_url(ports.front_door)).await;
+        wait_ready(DEADLINE, &local_url(ports.box_office)).await;
         buy(&api, "ana").await;
 
         // Afterwards, the wrong instance can see it, too.
         shop.restart(("checkout", 2)).await;
         shop.restart_with(("checkout", 2), "--database-url", &other_database[0]).await;
         wait_unready(&api, ports.checkout[1], "another database of checkout").await;
-        wait_unready(&api, ports.front_door, "two instances of checkout").await;
+        wait_unready(&api, ports.box_office, "two instances of checkout").await;
         assert_does_not_sell(&api, ports.checkout[1]).await;
         shop.kill(("checkout", 2)).await;
 
         shop.restart_with(("inventory", 2), "--database-url", &other_database[1]).await;
-        for port in [ports.front_door, ports.checkout[0]] {
+        for port in [ports.box_office, ports.checkout[0]] {
             wait_unready(&api, port, "two instances of inventory").await;
         }
         assert_does_not_sell(&api, ports.checkout[0]).await;
 
         // If only the new database is left, the operator can accept it.
         shop.kill(("inventory", 1)).await;
-        let readiness = wait_unready(&api, ports.front_door, "another database of inventory").await;
+        let readiness = wait_unready(&api, ports.box_office, "another database of inventory").await;
         for name in [("gateway", 1), ("billing", 1), ("billing", 2), ("checkout", 1)] {
             shop.kill(name).await;
             shop.restart_with_variable(name, "ACCEPT_DATABASES", suggested_setting(&readiness)).await;
         }
-        wait_ready(DEADLINE, &local_url(ports.front_door)).await;
+        wait_ready(DEADLINE, &local_url(ports.box_office)).await;
         api.event("gala", 5).await;
         buy(&api, "ben").await;
     }

@@ -137,7 +137,7 @@ for_each_engine! {
         testkit::send(retry.json(&cart("ana", "card_ok", &["gala"]))).await.is(503);
 
         // The instance remembers what a partner has said, even after that partner has stopped.
-        wait_unready(&api, api.ports().front_door, "the database of checkout is an older copy").await;
+        wait_unready(&api, api.ports().box_office, "the database of checkout is an older copy").await;
         assert_eq!(api.get("/v1/events/gala").await.body["available"], 4);
         shop.kill(("inventory", 1)).await;
         assert_does_not_sell(&api, checkout_port).await;

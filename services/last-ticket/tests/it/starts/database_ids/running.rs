@@ -75,7 +75,7 @@ async fn a_running_instance_does_not_sell_from_a_recreated_schema() {
     shop.restart(("checkout", 2)).await;
 
     assert_does_not_sell(&api, first).await;
-    wait_unready(&api, api.ports().front_door, "the database was lost or replaced while one was running")
+    wait_unready(&api, api.ports().box_office, "the database was lost or replaced while one was running")
         .await;
     let event = api.get("/v1/events/gala").await.body;
     assert_eq!(event["available"], 4, "{event}");
