@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { globSync, readFileSync } from "node:fs";
 import test from "node:test";
 import { PHONE, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
@@ -19,12 +20,26 @@ const POLL = {
 const SCENE = { challenge: "sell-twice", protection: "none", payment_key: "stable" };
 const [ANSWERS, PURCHASES] = ["**/v1/poll/answers", "**/v1/purchases"];
 const CHOICE = "[aria-pressed=true] b, #choice";
+const SMALL = { width: 320, height: 568 };
 const NO_SHOP = "No answer. Is the shop still running?";
 
 /** Runs in the page, and makes its pauses five times shorter. */
 function hurry() {
   const wait = setTimeout;
   window.setTimeout = (work, ms) => wait(work, ms / 5);
+}
+
+/** Returns each question of the labs' pages, in both languages, as a lab sends it. */
+function readLabQuestions() {
+  const pages = globSync(`${import.meta.dirname}/../../workshop/labs/*/lab-*.md`).sort();
+  const text = pages.map((path) => readFileSync(path, "utf8").replaceAll("`", "")).join("\n");
+  const questions = [...text.matchAll(/((?:^> .*\n)+)\n((?:^- [A-F]\. .*\n)+)/gm)];
+  assert(questions.length >= pages.length);
+  return questions.map(([, question, guesses]) => ({
+    title: "Lab",
+    question: question.replaceAll(/^> /gm, "").replaceAll("\n", " ").trim(),
+    guesses: guesses.match(/(?<=^- [A-F]\. ).*/gm),
+  }));
 }
 
 const choose = (phone, option) => phone.click(`[data-option="${option}"]`);
@@ -214,9 +229,6 @@ test("the phones", (t) =>
       async () => {
         await shop.createEvent("room-raft-1", 1);
         await shows(phone, "#stock", "Seats: 1. Sold: 0.");
-        await spanish.getByLabel("Tu nombre").fill("a\u0001");
-        await spanish.click("#buy");
-        await shows(spanish, "#answer", "La petición tiene un valor no válido. Campos: /buyer.");
         await spanish.getByLabel("Tu nombre").fill(" ");
         await checkScreens("sale");
         // The seat stays reserved until the bank can decline the card.
@@ -307,6 +319,74 @@ test("the phones", (t) =>
       await phone.reload();
       await staysAt(phone, "You have joined");
       await phone.unrouteAll({ behavior: "wait" });
+    });
+
+    await t.test("no name costs a purchase, or is blank", async () => {
+      const family = "👩\u200d👩\u200d👧";
+      for (const [at, [typed, buyer]] of [
+        ["Ana\tLópez\u0001", "Ana López"],
+        ["\u200b", /^Guest \d{3}$/],
+        ["\u200d\u3164\u0301", /^Guest \d{3}$/],
+        ["李".repeat(60), "李".repeat(42)],
+        [`\u202e${family}`, family],
+      ].entries()) {
+        await shop.createEvent(`room-raft-name${at}`, 1);
+        await phone.locator("#buy").waitFor();
+        await phone.locator("#buyer").evaluate((field, value) => Object.assign(field, { value }), typed);
+        await phone.click("#buy");
+        await shows(phone, "#owner", buyer);
+      }
+    });
+
+    await t.test("a phone that was locked learns the result of its answer", async () => {
+      const sleeper = await visit("/buy", { viewport: PHONE, prepare: (page) => page.addInitScript(hurry) });
+      async function missResult(reveal) {
+        await choose(sleeper, 0);
+        await shows(sleeper, CHOICE, /^A\|/);
+        await sleeper.goto("about:blank");
+        await reveal();
+        await shop.call("DELETE", "/v1/stage");
+        await sleeper.goto("/buy");
+      }
+      await poll("missed");
+      await missResult(() => poll("missed", { right: 0 }));
+      await shows(sleeper, "#total", "Your score: 1 of 1");
+      await checkLayout(sleeper, "phone-total", [PHONE]);
+
+      await shop.call("PUT", "/v1/scene", SCENE);
+      await missResult(async () => {
+        for (const action of ["step-first", "step-second"]) {
+          await eventually(async () => {
+            const { scene } = await shop.call("POST", "/v1/scene/actions", { action });
+            assert(scene.columns[action === "step-first" ? 0 : 1].answer);
+          });
+        }
+        const { event_id: id } = await shop.scene();
+        await eventually(async () => assert((await shop.get(`/v1/audience?answered=${id}`)).result));
+      });
+      await shows(sleeper, "#total", "Your score: 1 of 2");
+      await sleeper.close();
+    });
+
+    await t.test("a small phone shows each option of the labs, or says that there are more", async () => {
+      const small = await visit("/buy", { viewport: SMALL, prepare: (page) => page.addInitScript(hurry) });
+      const isInView = async () => {
+        const { y, height } = await small.locator("[data-option]").last().boundingBox();
+        return y + height <= SMALL.height;
+      };
+      for (const [at, lab] of readLabQuestions().entries()) {
+        await shop.call("PUT", "/v1/lab", lab);
+        await shows(small, "h1", lab.question);
+        assert(await isInView(), lab.question);
+        if (process.env.SCREENSHOTS) await checkLayout(small, `phone-lab-${at}`, [SMALL]);
+      }
+      await poll("longest", { question: "¿Cuántos? ".repeat(50), options: [..."abcd"] });
+      await small.locator("#more").waitFor();
+      await checkLayout(small, "phone-more", [PHONE, SMALL]);
+      await small.click("#more");
+      await small.locator("#more").waitFor({ state: "hidden" });
+      assert(await isInView());
+      await small.close();
     });
 
     await t.test("a sale replaces a question, and with the lock each phone has its own seat", async () => {

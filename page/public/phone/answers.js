@@ -141,19 +141,32 @@ export async function sendAnswer(question, onChange) {
 }
 
 /**
- * Adds a question with a result to the score, if this phone has answered it. Each id counts once.
- * @param {Question} question
- * @returns {boolean[]} for each question of the score, whether its answer was right
+ * Returns the id of the last question that this phone has answered, while its result is unknown to the phone.
+ * @type {() => string | undefined}
  */
-export function scoreWith(question) {
-  const { id, since, right } = question;
-  const { given } = answerTo(question);
-  /** @type {{ id: string, since: number, isRight: boolean }[]} */
-  let marks = recall("score") ?? [];
-  if (given !== undefined) {
-    marks = [...marks.filter((mark) => mark.id !== id), { id, since, isRight: given === right }];
-  }
-  marks = marks.filter((mark) => since - mark.since < SCORED_FOR_MS).slice(-SCORED_MAX);
-  remember("score", marks);
-  return marks.map(({ isRight }) => isRight);
+export function awaitedResult() {
+  const saved = recall("answer");
+  const isScored = recallMarks().some(({ id, since }) => id === saved?.id && since >= saved.since);
+  return saved?.answer.given === undefined || isScored ? undefined : saved.id;
 }
+
+/**
+ * Adds a question with a result to the score, if this phone has answered it. Each id counts once.
+ * @type {(result: { id: string, right: number }, optionCount?: number) => void}
+ */
+export function score({ id, right }, optionCount) {
+  const saved = recall("answer");
+  if (saved?.id !== id || saved.answer.given === undefined) return;
+  if (optionCount !== undefined && optionCount !== saved.count) return;
+  const mark = { id, since: saved.since, isRight: saved.answer.given === right };
+  remember("score", [...recallMarks().filter((other) => other.id !== id), mark].slice(-SCORED_MAX));
+}
+
+/** @type {(now: number) => boolean[]} Says for each question of the score whether its answer was right. */
+export const marksAt = (now) =>
+  recallMarks()
+    .filter(({ since }) => now - since < SCORED_FOR_MS)
+    .map(({ isRight }) => isRight);
+
+/** @type {() => { id: string, since: number, isRight: boolean }[]} */
+const recallMarks = () => recall("score") ?? [];

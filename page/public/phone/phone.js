@@ -11,7 +11,7 @@
 import { say } from "../dom.js";
 import { find, whileShown } from "../view.js";
 import { t, translate } from "../words.js";
-import { fromPoll, fromScene, sendAnswer } from "./answers.js";
+import { awaitedResult, fromPoll, fromScene, marksAt, score, sendAnswer } from "./answers.js";
 import { PHONE, read, recall, remember } from "./device.js";
 import { Purchase } from "./purchase.js";
 import { showQuestion } from "./question.js";
@@ -22,6 +22,8 @@ const POLL_EVERY_MS = 1000;
 const OTHERS_EVERY_MS = 2000;
 
 let phones = 0;
+/** The shop's time at the last reading of the room. */
+let now = NaN;
 /** @type {import("./answers.js").Question | undefined} */
 let poll;
 /** @type {import("./answers.js").Question | undefined} */
@@ -43,9 +45,13 @@ const unlessReplaced = (thing) => (thing && thing.since >= newestShown() ? thing
 const currentQuestion = () => unlessReplaced(poll) ?? unlessReplaced(vote);
 
 async function readAudience() {
-  const { ok, body, words } = await read(`/v1/audience?phone=${PHONE}`);
+  // The result may have come and gone while this phone's screen was locked.
+  const awaited = awaitedResult();
+  const query = awaited ? `&answered=${encodeURIComponent(awaited)}` : "";
+  const { ok, body, words } = await read(`/v1/audience?phone=${PHONE}${query}`);
   failures.audience = words;
   if (!ok) return show();
+  if (body.result) score(body.result);
   phones = body.phones;
   poll = body.poll ? fromPoll(body.poll) : undefined;
   show();
@@ -64,6 +70,7 @@ async function readRoom() {
   const { ok, body: room, words } = await read("/v1/room");
   failures.room = words;
   if (!ok) return show();
+  now = Date.parse(room.read_at);
   const since = Date.parse(room.event?.created_at);
   // After a restart, the front door cannot tell whether its last sale has ended. So only the phones that were
   // still in that sale continue it.
@@ -97,6 +104,11 @@ function show() {
 function showLobby() {
   say(find("#lobby h1"), t(failures.audience ? "Connecting…" : "You have joined"));
   say(find("#phones"), failures.audience ? "" : t("Phones in the room: {0}", phones));
+  const marks = marksAt(now);
+  say(
+    find("#total"),
+    marks.length ? t("Your score: {0} of {1}", marks.filter(Boolean).length, marks.length) : "",
+  );
   showScreen("lobby");
 }
 

@@ -4,7 +4,7 @@
 import { make, say } from "../dom.js";
 import { enable, fill, find, onPress } from "../view.js";
 import { t } from "../words.js";
-import { answerTo, choose, nameOf, scoreWith } from "./answers.js";
+import { answerTo, choose, marksAt, nameOf, score } from "./answers.js";
 import { showScreen, sign } from "./screen.js";
 
 /** @typedef {import("./answers.js").Question} Question */
@@ -13,8 +13,21 @@ const LETTERS = "ABCDEF";
 /** A question or an option with more characters needs smaller letters. */
 const LONG_QUESTION = 90;
 const LONG_OPTION = 32;
+/** With less than this share on the screen, an option counts as hidden. */
+const VISIBLE_MIN = 0.9;
 /** What the buttons were made for. They stay while it is the same, and so they keep the focus. */
 let madeFor = "";
+/** Says so if the last option is below the screen, as with a long question or enlarged text. */
+const lastOption = new IntersectionObserver(
+  (entries) => {
+    for (const { intersectionRatio, boundingClientRect } of entries) {
+      find("#more").hidden = intersectionRatio >= VISIBLE_MIN || boundingClientRect.top <= 0;
+    }
+  },
+  { threshold: [0, VISIBLE_MIN] },
+);
+
+onPress(find("#more"), () => find("#choice").scrollIntoView({ block: "end" }));
 
 /** @type {(question: Question, onChange: () => void) => void} */
 export function showQuestion(question, onChange) {
@@ -59,6 +72,8 @@ function makeButtons(question, onChange) {
       return button;
     }),
   );
+  lastOption.disconnect();
+  lastOption.observe(find("#options > :last-child"));
 }
 
 /** @type {(question: Question) => string} */
@@ -85,7 +100,8 @@ function showResult(question, right) {
   // The explanation of a lab or of a scene has the answer in it.
   find("#right").hidden = question.why.includes(question.options[right]);
 
-  const marks = scoreWith(question);
+  score({ id: question.id, right }, question.options.length);
+  const marks = marksAt(question.since);
   find("#private").hidden = marks.length === 0;
   say(find("#score"), t("{0} of {1}", marks.filter(Boolean).length, marks.length));
   fill(

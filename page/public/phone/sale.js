@@ -1,6 +1,7 @@
 // Shows the sale to the room, and then this phone's ticket. `judgeSeat` decides what the ticket may claim.
 
 import { slug } from "../api.js";
+import { cleanName, shortenName } from "../buyer-name.js";
 import { make, say } from "../dom.js";
 import { money } from "../price.js";
 import { browserStorage } from "../storage.js";
@@ -48,8 +49,10 @@ export function showSale(room, purchase, isCurrent) {
   form.hidden = !canBuy;
   form.onsubmit = (submit) => {
     submit.preventDefault();
-    browserStorage.setItem("buyer", name.value.trim());
-    purchase.buy(name.value.trim() || GUEST);
+    // The name is optional, so it must never cost the purchase.
+    const buyer = cleanName(shortenName(cleanName(name.value)));
+    browserStorage.setItem("buyer", buyer);
+    purchase.buy(buyer || GUEST);
   };
   showScreen("sale", id);
 }

@@ -7,6 +7,7 @@ export default {
   "Connecting…": "Conectando…",
   "You have joined": "Ya estás dentro",
   "Phones in the room: {0}": "Teléfonos en la sala: {0}",
+  "Your score: {0} of {1}": "Tus puntos: {0} de {1}",
   "Keep this page open. The next question will appear here.":
     "Deja esta página abierta. La próxima pregunta aparecerá aquí.",
   // a question
@@ -20,6 +21,7 @@ export default {
     "Cada comprador tiene una transacción, con el nivel por defecto.",
   "Each buyer has a transaction, at the strictest level.":
     "Cada comprador tiene una transacción, con el nivel más estricto.",
+  "More answers ↓": "Más respuestas ↓",
   "Choose one answer.": "Elige una respuesta.",
   "Sending {0}…": "Enviando {0}…",
   "You chose {0}.": "Elegiste {0}.",
