@@ -110,6 +110,12 @@ export const stockAddsUp = ({ capacity, available, held, sold }) =>
   available + held + sold === capacity && sold <= capacity;
 
 /**
+ * Returns the number of a purchase's first seat, from the free seats that it read. Seats count from 1.
+ * @type {(capacity: number, availableRead: number) => number}
+ */
+export const seatOf = (capacity, availableRead) => capacity - availableRead + 1;
+
+/**
  * Says whether a completed purchase has its seat alone. `number` is missing if the seat number is not known.
  * @param {Room} room
  * @param {{ available_read?: number, read_at?: string, written_at?: string, total_ms?: number }} timings of the purchase
@@ -120,7 +126,7 @@ export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, c
   const addsUp = stockAddsUp(event);
   // Once a seat has returned, the number that was read does not name a seat.
   const number =
-    timings.available_read && !event.returned ? capacity - timings.available_read + 1 : undefined;
+    timings.available_read && !event.returned ? seatOf(capacity, timings.available_read) : undefined;
   const times = repeated.find((seat) => seat.number === number)?.times ?? 1;
   // If inventory's response was lost, the time of the write is missing. It came before the purchase ended.
   const writtenBy =

@@ -52,6 +52,7 @@ const CASES = [
   [hall(10, [3, 14, 24, 32, 27], "bad"), /^90 tickets too many 100 3× 14× 24× 32× 27×$/],
   [hall(10, times(10, 1), "good", { soldOut: 90 }), /^One ticket per seat 10 90 are told “sold out”$/],
   [hall(10, [100], "bad"), /100 100× 100 buyers got the same seat$/],
+  [hall(10, [64, 35], "bad"), /64× 35× Up to 64 buyers got the same seat$/],
   [hall(1, [100], "bad"), /^99 tickets too many/],
   [hall(10, [2, 2, 1, 2, 2, 2, 2, 1, 2, 2], "bad", { soldOut: 82 }), /^8 tickets too many 18 82 are told/],
   [hall(10, [9, 4, 12, 20, 1, 7, 30, 17], "bad"), /7× 30× 17×$/],
@@ -62,7 +63,8 @@ const CASES = [
   [hall(1000, times(100, 20), "bad"), /^1000 tickets too many 2000 2000 must share a seat$/],
   [hall(40, [1, 120, 33, 2, 1, 1, 8], "bad"), /163 must share/],
   [hall(10, [], "unsure"), /^\? The result is unknown 0$/],
-  [hall(10, [1], "unsure", { sold: undefined }), /^\? The result is unknown \?$/],
+  [hall(10, [1], "unsure", { sold: undefined }), /^\? The result is unknown \?( \?){9}$/],
+  [hall(10, [12], "unsure", { sold: undefined }), /^A promise is broken \? 12×( \?){9}$/],
   [
     hall(10, [0, 0, 30], "bad", { sold: 100 }),
     /^90 tickets too many 100 70 sold, seat not known \? \? 30× \?/,

@@ -37,20 +37,24 @@ for (const [language, script] of Object.entries({ en, es })) {
     assert.doesNotMatch(script.statement.entry, /condi/i);
   });
 
-  test(`the heading above a vote does not assume that the write is stopped (${language})`, () => {
-    for (const { question: heading, frames } of Object.values(script)) {
-      for (const { options, question = heading } of frames) {
-        if (options) assert.doesNotMatch(question, /What stops|Qué detiene/);
+  test(`no heading or key gives a vote away (${language})`, () => {
+    const TELLING = /What stops|Qué detiene|sold twice|asiento dos veces|Break|Romper|repair|arreglo/;
+    for (const { entry, question: heading, frames } of Object.values(script)) {
+      for (const [at, { options, question = heading }] of frames.entries()) {
+        const keys = [entry, ...frames.slice(0, at + 1).map(({ key }) => key)];
+        if (options) assert.doesNotMatch([question, ...keys].join(), TELLING);
       }
     }
   });
 
-  test(`each exit question has its own folded answer (${language})`, () => {
+  test(`the exit questions have a page without their answers, which the guide has (${language})`, () => {
+    const itemsOf = (text) => text.split(/^\d\. /m).slice(1);
+    const questions = itemsOf(readGuide(`questions/${language}`));
+    assert.equal(questions.length, 5);
+    for (const question of questions) assert.match(question, /\?\n$/);
     const section = readGuide(language)
       .split("\n## ")
-      .find((text) => text.includes("<details>"));
-    const questions = section.split(/^\d\. /m).slice(1);
-    assert.equal(questions.length, 5);
-    for (const question of questions) assert.match(question, /\?\s+<details>.+<\/details>/s);
+      .find((text) => text.includes(`(questions/${language}.md)`));
+    assert.equal(itemsOf(section).length, questions.length);
   });
 }

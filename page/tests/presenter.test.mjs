@@ -69,12 +69,33 @@ test("a clicker and several tabs", (t) =>
         await isAt(notes, 1);
       });
 
-      await t.test("the notes start the tour after “Show me the race”", async () => {
+      await t.test(
+        "a clicker leaves “Show me the race” in both windows, and the notes explain it",
+        async () => {
+          for (const [where, key, beat] of [
+            [page, "PageUp", "opening"],
+            [page, "PageDown", "purchase"],
+            [notes, "PageDown", "purchase"],
+          ]) {
+            await play(page, "opening");
+            await press(page, "Show me the race");
+            await button(notes, "Start the tour").waitFor();
+            await shows(notes, "#say", /^Both halls/);
+            await checkLayout(notes, "notes-race", [PROJECTOR]);
+            await where.keyboard.press(key);
+            await shows(notes, "#line", en[beat].frames[0].line);
+          }
+        },
+      );
+
+      await t.test("the timer keeps running on the title, until R resets it", async () => {
+        const startedAt = () => page.evaluate(() => JSON.parse(sessionStorage.getItem("talk")).startedAt);
+        const before = await startedAt();
         await play(page, "opening");
-        await press(page, "Show me the race");
-        await button(notes, "Start the tour").waitFor();
-        await notes.keyboard.press("PageDown");
-        await shows(notes, "#line", en.purchase.frames[0].line);
+        await shows(notes, "#time", /^(?!0:00)/);
+        assert.equal(await startedAt(), before);
+        await notes.keyboard.press("r");
+        await shows(notes, "#time", "0:00");
         await play(page, "race", 1);
       });
 

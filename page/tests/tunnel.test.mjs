@@ -48,7 +48,8 @@ test("a room behind a tunnel", async (t) => {
         }
         await check(page, "#picture", ".address");
         // A lab would take over the first slide.
-        await play(page, "purchase");
+        await play(page, "room");
+        await check(page, "#picture", ".address");
         await explore.goto("/explore#phones");
         await check(explore, "#phones", "#address");
         await shows(explore, "#unreachable", []);

@@ -54,16 +54,15 @@ export function drawPiles(seats, { width, height }, evidence) {
     ),
   );
 
-  // Often all buyers are on the first seats. Then there is room to say what the last pile means.
+  // Often all buyers are on the first seats. Then there is room to say what the piles mean.
   const last = rows[0].map(({ length }) => length > 1).lastIndexOf(true);
   const left = cell * (last + 1) + 12;
-  const count = rows[0][last]?.length ?? 0;
-  const pile = heightOf(count, PERSON, small, pileWidth);
+  const [pile] = pileHeights(small);
   if (width - left >= NOTE.width && pile >= NOTE.height && !evidence.hasGaps) {
     const foot = height - sum(heights.slice(1)) - scale * SEAT.height;
-    drawn.push(
-      paragraph(left, foot - pile / 2 - 6, NOTE.width, "t24 bad", t("{0} buyers got the same seat", count)),
-    );
+    const isOnlyPile = seats.filter(({ length }) => length > 1).length === 1;
+    const words = isOnlyPile ? "{0} buyers got the same seat" : "Up to {0} buyers got the same seat";
+    drawn.push(paragraph(left, foot - pile / 2 - 6, NOTE.width, "t24 bad", t(words, Math.max(...tallest))));
   }
   return drawn;
 }

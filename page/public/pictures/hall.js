@@ -5,6 +5,7 @@
 // the same number took the same seat. A ticket whose read is not known stands beside the seats, unless the
 // strategy or the audit rules out a shared seat.
 
+import { seatOf } from "../verdicts.js";
 import { nameOf, t } from "../words.js";
 import { group, moved, paragraph } from "./draw.js";
 import { drawHalf } from "./half.js";
@@ -69,7 +70,9 @@ export function drawHall({
   ].filter(({ count }) => count > 0);
   const drawSeats = !isLarge ? drawGrid : eventId?.startsWith("room-") && seen ? drawNames : drawPiles;
 
-  const isCounted = eventId && (sold !== undefined || look !== "unsure");
+  // The sales that were seen before an interruption can prove damage, but they are not the shop's count.
+  const isCounted = eventId && (sold !== undefined || verdict !== "unsure");
+  const hasGaps = unplaced > 0 || Boolean(eventId && !isCounted);
   const number = { count: isCounted ? count : undefined, field: sold === undefined ? undefined : "sold" };
   return drawHalf(
     {
@@ -77,7 +80,7 @@ export function drawHall({
       unit,
       eventId,
       look,
-      finding: findingOf(look, count, capacity, shared.length),
+      finding: isCounted ? findingOf(look, count, capacity, shared.length) : t("A promise is broken"),
       cause,
       ...number,
       size,
@@ -94,11 +97,7 @@ export function drawHall({
           moved(
             0,
             top,
-            ...drawSeats(
-              seats,
-              { width, height: height - top },
-              { isKept: look === "good", hasGaps: unplaced > 0 },
-            ),
+            ...drawSeats(seats, { width, height: height - top }, { isKept: look === "good", hasGaps }),
           ),
       ];
     },
@@ -118,7 +117,7 @@ export function seatBuyers(capacity, sales, isSafe) {
   const seats = Array.from({ length: capacity }, () => []);
   for (const { buyer, tickets, available_read: read } of sales) {
     for (let ticket = 0; ticket < tickets; ticket++) {
-      const wanted = read ? seats[capacity - read + ticket] : undefined;
+      const wanted = read ? seats[seatOf(capacity, read) - 1 + ticket] : undefined;
       // If no seat is sold twice, any free one will do, as for `atomic`, which reads no number.
       const free = isSafe && wanted?.length !== 0 ? seats.find((buyers) => !buyers.length) : undefined;
       const seat = free ?? wanted;

@@ -9,7 +9,12 @@ import { t } from "../words.js";
 import { arrow, box, disc, group, icon, line, moved, text } from "./draw.js";
 import { drawHalf } from "./half.js";
 
-/** @typedef {{ eventId: string, charges: import("../price.js").Money[] }} Payment */
+/**
+ * @typedef {object} Payment
+ * @property {string} eventId
+ * @property {import("../price.js").Money[]} [charges] missing until they are read
+ * @property {boolean} [isJudged] whether the purchase was followed to its end. Otherwise a charge may follow.
+ */
 
 const BILLING = 28;
 const BANK = 356;
@@ -19,7 +24,8 @@ const MIDDLE = (BILLING + BANK) / 2;
 export function drawRetry(kind, payment) {
   const charges = payment?.charges ?? [];
   const isTwice = charges.length > 1;
-  const stroke = payment ? "ink" : "grey dashed";
+  const isJudged = Boolean(payment?.isJudged);
+  const stroke = isJudged ? "ink" : "grey dashed";
   /**
    * @type {(
    *   y: number,
@@ -36,8 +42,8 @@ export function drawRetry(kind, payment) {
       text(MIDDLE, -14, "t24 middle", words),
       arrow(BILLING + 8, BANK - 8, 0, stroke),
       text(MIDDLE, 32, "t24 bold middle", t("payment key {0}", key)),
-      box(BANK, -34, 160, 68, payment ? look : "stroke thin dashed grey"),
-      payment
+      box(BANK, -34, 160, 68, charge || isJudged ? look : "stroke thin dashed grey"),
+      charge || isJudged
         ? text(
             BANK + 80,
             10,
@@ -50,9 +56,9 @@ export function drawRetry(kind, payment) {
     {
       title: t(kind === "fresh" ? "A new key for each call" : "The same key again"),
       eventId: payment?.eventId,
-      look: !payment ? "" : isTwice ? "bad" : "good",
+      look: !payment ? "" : isTwice ? "bad" : isJudged ? "good" : "unsure",
       finding: t(isTwice ? "Ana pays twice" : "Ana pays once"),
-      count: payment && charges.length,
+      count: payment?.charges?.length,
     },
     () => [
       line(`M${BILLING} 40V356`, "thin edge"),

@@ -1,9 +1,10 @@
-// The pictures of the first and the last slide.
+// The pictures of the first and the last slide, and the invitation for phones.
 
 import { make } from "../dom.js";
 import { t } from "../words.js";
 import { box, group, icon, line, moved, picture, shape, text, widthOf } from "./draw.js";
 import { fitted } from "./fit.js";
+import { HALF } from "./half.js";
 
 /** @typedef {import("../invitation.js").Invitation} Invitation */
 
@@ -49,6 +50,14 @@ export function drawLobby(invitation, phones) {
     invites ? undefined : WITHOUT_INVITATION,
   );
 }
+
+/** @type {(invitation: Invitation, phones: number) => SVGElement} Fills one half of a light slide. */
+export const drawInvitationHalf = (invitation, phones) =>
+  group(
+    "invitation",
+    box(0, 0, HALF.width, HALF.height, "soft", 20),
+    shape("g", { transform: "translate(117 18) scale(0.92)" }, drawInvitation(invitation, phones)),
+  );
 
 /** @type {(invitation: Invitation, phones: number) => SVGElement} */
 function drawInvitation({ address, qrCode }, phones) {

@@ -24,14 +24,23 @@ const COMMANDS = {
   "keyb": "black",
 };
 
-/** @param {(command: Command) => void} obey gets "other" for a key that is left to the browser */
+/**
+ * Returns "other" for a key that is left to the browser, and nothing for a shortcut or a modifier.
+ * @type {(event: KeyboardEvent) => Command | undefined}
+ */
+export function commandOf(event) {
+  const key = event.key.toLowerCase();
+  if (event.altKey || event.ctrlKey || event.metaKey || key === "shift") return undefined;
+  if (key === " " && event.target instanceof HTMLButtonElement) return "other";
+  return COMMANDS[key] ?? COMMANDS[event.code.toLowerCase()] ?? "other";
+}
+
+/** @param {(command: Command) => void} obey */
 export function onKey(obey) {
   addEventListener("keydown", (event) => {
-    const key = event.key.toLowerCase();
-    if (event.altKey || event.ctrlKey || event.metaKey || key === "shift") return;
-    const command = COMMANDS[key] ?? COMMANDS[event.code.toLowerCase()];
-    const pressesButton = key === " " && event.target instanceof HTMLButtonElement;
-    if (!command || pressesButton) return obey("other");
+    const command = commandOf(event);
+    if (!command) return;
+    if (command === "other") return obey(command);
     event.preventDefault();
     resetFocus();
     if (!event.repeat) obey(command);

@@ -36,7 +36,8 @@ const linkedBeat = () => BEATS.findIndex(({ id }) => `#${id}` === location.hash)
 function redraw() {
   if (!player) return;
   kept.visit = player.visit;
-  kept.startedAt = player.visit.at ? (kept.startedAt ?? Date.now()) : undefined;
+  // The timer keeps running on the title, to which a presenter may return for its QR code.
+  if (player.visit.at) kept.startedAt ??= Date.now();
   tabs.save(PAGE, kept);
   if (linked !== player.beat.id) history.replaceState(null, "", `#${(linked = player.beat.id)}`);
   // A page that fills the whole screen is on a projector, and there the presenter explains.
@@ -59,6 +60,7 @@ function receive(name, value) {
   if (!player) return;
   if (name === "open") player.connect();
   if (name === "cleared" || (name === "scene" && !value.scene)) player.check();
+  if (name === "alive") player.reread();
   if (name === "lab") {
     const isNew = value && lab !== undefined && lab !== JSON.stringify(value);
     lab = JSON.stringify(value);
@@ -89,7 +91,10 @@ function obey(command) {
     // The key that ends the black screen takes no step, because the room has not seen the slide.
     black.hidden = !black.hidden;
     redraw();
-  } else if (command !== "start" && command !== "other") player[command]();
+  } else if (command !== "start" && command !== "other") {
+    if (command === "repeat" && !player.visit.at) kept.startedAt = undefined;
+    player[command]();
+  }
 }
 
 function connectControls() {

@@ -20,9 +20,9 @@ let last;
 
 /** @param {Message} message */
 function show(message) {
+  if (message.offersTour) return showRace();
   if (!message.slide) {
-    find("#key").hidden = !message.offersTour;
-    say(find("#key span"), t("Start the tour"));
+    find("#key").hidden = true;
     return say(find("#line"), t("The talk is not on the screen."));
   }
   last = message;
@@ -36,6 +36,20 @@ function show(message) {
   find("#key").hidden = !texts["#key span"];
   fill(find("#preview"), [new DOMParser().parseFromString(picture, "image/svg+xml").documentElement]);
   showTime();
+}
+
+function showRace() {
+  say(find("#question"), t("The race, without and with the lock"));
+  say(
+    find("#say"),
+    t(
+      "Both halls get the same buyers, all at the same moment. Each red figure has paid for a seat that another buyer also has. On the left, nothing protects the seats. On the right, a lock makes the buyers take turns. The tour explains why this matters.",
+    ),
+  );
+  say(find("#line"), t("The result of “Show me the race”"));
+  say(find("#key span"), t("Start the tour"));
+  find("#key").hidden = false;
+  for (const part of ["#position", "#preview", "#then", "#room"]) fill(find(part), []);
 }
 
 function showTime() {

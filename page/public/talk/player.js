@@ -44,6 +44,7 @@ export class Player {
   #queue = Promise.resolve();
   #mustClear = false;
   #isStopped = false;
+  #isRereading = false;
 
   /** @param {() => void} redraw */
   constructor(redraw) {
@@ -68,6 +69,11 @@ export class Player {
   /** Whether this beat does something in the shop. */
   get isLive() {
     return this.firstFrame < this.beat.moves.length;
+  }
+
+  /** Whether the shop may have done more than the page has seen. */
+  get isInterrupted() {
+    return feed.isLost || Boolean(this.visit.trouble);
   }
 
   /** Says what the key does now. */
@@ -181,6 +187,16 @@ export class Player {
         if (error.message === INTERRUPTED && !visit.isMoving) visit.trouble ??= error.message;
       });
     });
+  }
+
+  /** Brings the picture up to date. This does not wait in the queue, where a slow read would delay the key. */
+  async reread() {
+    if (this.#isRereading || this.visit.isMoving) return;
+    this.#isRereading = true;
+    // After a failure, the picture keeps what was read last.
+    await this.beat.reread?.(this.#shop, this.visit.facts, this.isInterrupted).catch(() => {});
+    this.#isRereading = false;
+    this.redraw();
   }
 
   async #learnStrategies() {

@@ -3,6 +3,7 @@
 // The slide starts the rounds, and "Explore" only shows them. So no link and no reload can start a round.
 
 import { LOCK_ALONE, forSeats } from "../strategies.js";
+import { commandOf } from "./keys.js";
 import { isTaken } from "./tabs.js";
 
 /** @param {import("./shop.js").Shop} shop */
@@ -14,23 +15,27 @@ export async function showRace(shop) {
 }
 
 /**
- * Runs in "Explore". While it shows the result, → starts the tour, there and in the window with the notes.
+ * Runs in "Explore". While it shows the result, the keys of the talk start the tour or return to the title,
+ * there and in the window with the notes.
  * @param {() => void} saveResult
  */
 export function offerTour(saveResult) {
   const notes = new BroadcastChannel("talk");
   const isOffered = () => location.hash === "#race";
   const tellNotes = () => isTaken() || notes.postMessage({ offersTour: isOffered() });
-  const start = () => {
-    if (!isOffered()) return;
+  /** @param {import("./keys.js").Command} [command] */
+  const obey = (command) => {
+    if (!isOffered() || (command !== "next" && command !== "back")) return false;
     saveResult();
-    location.assign(`/${location.search}#purchase`);
+    location.assign(`/${location.search}#${command === "next" ? "purchase" : "opening"}`);
+    return true;
   };
-  addEventListener("keydown", ({ key, altKey, ctrlKey, metaKey, shiftKey, repeat }) => {
-    if (key === "ArrowRight" && !(altKey || ctrlKey || metaKey || shiftKey || repeat)) start();
+  addEventListener("keydown", (event) => {
+    // Shift with an arrow key selects text.
+    if (isOffered() && !event.shiftKey && !event.repeat && obey(commandOf(event))) event.preventDefault();
   });
   // While another tab presents, the keys in the notes are meant for that tab.
-  notes.addEventListener("message", ({ data }) => data.command === "next" && !isTaken() && start());
+  notes.addEventListener("message", ({ data }) => isTaken() || obey(data.command));
   addEventListener("hashchange", tellNotes);
   // After Back, a kept page would obey the keys that it has missed.
   addEventListener("pagehide", () => notes.close());

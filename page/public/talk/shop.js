@@ -41,6 +41,13 @@ export function expect(
   if (!isTrue) throw new Trouble(otherwise);
 }
 
+/**
+ * Whether an audit has all records, and no purchase is in progress.
+ * @param {Audit} audit
+ */
+export const isComplete = ({ purchases, invariants }) =>
+  !purchases.pending && Object.values(invariants).every(({ verdict }) => verdict !== "unknown");
+
 export class Shop {
   isLeft = false;
 
@@ -148,11 +155,7 @@ export class Shop {
     return this.until(async () => {
       /** @type {Audit} */
       const audit = await this.call("GET", `/v1/audit/${eventId}?wait=1s`);
-      return (
-        !audit.purchases.pending &&
-        Object.values(audit.invariants).every(({ verdict }) => verdict !== "unknown") &&
-        audit
-      );
+      return isComplete(audit) && audit;
     });
   }
 

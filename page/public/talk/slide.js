@@ -86,7 +86,7 @@ export function drawSlide(player) {
   Object.assign(find("#slide").dataset, { beat: beat.id, frame: visit.frame, state });
   say(find("#question"), frame.question ?? beat.question);
   fill(find("#corner"), cornerOf(player));
-  fill(find("#picture"), [beat.draw(visit.facts, frame)]);
+  fill(find("#picture"), [beat.draw(visit.facts, frame, player.isInterrupted)]);
   say(find("#line"), line);
   say(find("#key span"), key);
   enable(find("#key"), action !== "wait");
@@ -103,6 +103,8 @@ export function drawSlide(player) {
   );
 
   const { phones, poll } = feed.audience;
+  // After a restart, the shop has none of the answers to a closed poll.
+  const hasAnswers = poll && (poll.answered || !visit.poll?.is_closed);
   const minutesUntil = (/** @type {number} */ end) =>
     BEATS.slice(0, end).reduce((sum, { minutes }) => sum + minutes, 0);
   const then = BEATS[player.neighbour(1)];
@@ -121,7 +123,7 @@ export function drawSlide(player) {
       "#line": find("#black").hidden ? line : t("The screen is black. Press any key."),
       "#key span": key,
       "#then": then ? t("Then: {0}", then.question) : "",
-      "#room": poll ? t("Phones: {0} · answers: {1}", phones, poll.answered) : t("Phones: {0}", phones),
+      "#room": hasAnswers ? t("Phones: {0} · answers: {1}", phones, poll.answered) : t("Phones: {0}", phones),
     },
     picture: new XMLSerializer().serializeToString(find("#picture").children[0]),
     minutes: {

@@ -46,11 +46,16 @@ export default {
   // the notes
   "Open the talk in another window.": "Abre la charla en otra ventana.",
   "The talk is not on the screen.": "La charla no está en la pantalla.",
+  "The race, without and with the lock": "La carrera, sin y con el bloqueo",
+  "Both halls get the same buyers, all at the same moment. Each red figure has paid for a seat that another buyer also has. On the left, nothing protects the seats. On the right, a lock makes the buyers take turns. The tour explains why this matters.":
+    "Las dos salas reciben los mismos compradores, todos a la vez. Cada figura roja pagó por un asiento que también tiene otra persona. A la izquierda, nada protege los asientos. A la derecha, un bloqueo impone turnos. El recorrido explica por qué importa.",
+  "The result of “Show me the race”": "El resultado de «Muéstrame la carrera»",
   "Start the tour": "Empezar el recorrido",
   "The screen is black. Press any key.": "La pantalla está en negro. Pulsa cualquier tecla.",
   "Say": "Di",
   "On the screen": "En la pantalla",
-  "← repeats or goes back. S skips.": "← repite o vuelve. S salta.",
+  "← repeats or goes back. S skips. On the title, R resets the timer.":
+    "← repite o vuelve. S salta. En la portada, R reinicia el reloj.",
   "Part {0} of {1} · picture {2} of {3}": "Parte {0} de {1} · imagen {2} de {3}",
   "Then: {0}": "Después: {0}",
   "Phones: {0}": "Teléfonos: {0}",

@@ -17,6 +17,7 @@ export default {
   "{0} are told “sold out”": "{0} reciben “agotado”",
   "{0} sold, seat not known": "{0} con asiento desconocido",
   "{0} buyers got the same seat": "{0} recibieron el mismo asiento",
+  "Up to {0} buyers got the same seat": "Hasta {0} en el mismo asiento",
   "{0} must share a seat": "{0} comparten asiento",
   // the card statements
   "Each buyer clicks twice…": "Cada uno hace doble clic…",

@@ -40,7 +40,10 @@ import { closing, opening } from "./titles.js";
  * @typedef {object} Play what a beat does and shows
  * @property {Move<Facts>[]} moves one between each two frames. It notes what the shop has done in `facts`,
  *   which begin empty.
- * @property {(facts: Facts, frame: Frame) => Element} draw
+ * @property {(facts: Facts, frame: Frame, isInterrupted: boolean) => Element} draw `isInterrupted` says that a
+ *   move has failed or that the stream is lost, so that the shop may have done more than the page has seen
+ * @property {(shop: import("../shop.js").Shop, facts: Facts, isInterrupted: boolean) => Promise<void>} [reread]
+ *   updates the facts that can still change from the shop's records. It runs each second between the moves.
  * @property {(frame: number) => number} [retryFrom] where another try of a failed move begins; without it,
  *   the beat begins again
  * @property {(shop: import("../shop.js").Shop, facts: Facts) => Promise<unknown>} [check] throws if a fault

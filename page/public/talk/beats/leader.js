@@ -80,5 +80,9 @@ export const leader = {
     },
   ],
   check: async (shop, { view, cut }) => view?.isolated.length && shop.expectArmed(`raft.peer/${cut}`),
+  // A restart reconnects the member, and may change the leader.
+  async reread(_, facts, isInterrupted) {
+    if (isInterrupted && facts.view) facts.view = (await watch.read()) ?? facts.view;
+  },
   draw: ({ view }) => drawRaft(view),
 };

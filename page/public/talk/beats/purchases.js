@@ -6,7 +6,11 @@ import { drawRetry } from "../../pictures/retry.js";
 import { feed } from "../feed.js";
 import { expect } from "../shop.js";
 
-/** @typedef {import("../../pictures/retry.js").Payment} Payment */
+/**
+ * @typedef {import("../shop.js").Shop} Shop
+ * @typedef {import("../../pictures/retry.js").Payment} Payment
+ * @typedef {{ fresh?: Payment, stable?: Payment }} Payments
+ */
 
 /** @type {import("./index.js").Play<{ bought?: import("../../pictures/map.js").Bought }>} */
 export const purchase = {
@@ -23,39 +27,49 @@ export const purchase = {
   draw: ({ bought }) => drawMap(feed.topology, bought),
 };
 
-/**
- * Buys with all locks, and with the test card whose first reply the card gateway always loses.
- * @param {import("../shop.js").Shop} shop
- * @param {"fresh" | "stable"} key
- * @returns {Promise<Payment>}
- */
-async function payWith(shop, key) {
-  const headers = { "lock-strategy": "raft", "charge-strategy": "raft", "payment-key": key };
-  const eventId = await shop.createSale("lost-reply", 1, headers);
-  await shop.buy("Ana", eventId, headers, "card_lost_reply");
-  const { verdict, double_charged: extra } = await shop.audit(eventId);
-  const {
-    statements: [{ charges }],
-  } = await shop.call("GET", `/v1/audit/${eventId}/statements`);
-  // The picture has two calls to the card gateway.
-  expect(charges.length === extra + 1 && (extra === 1 || verdict === "pass"));
-  return { eventId, charges };
+/** @type {(shop: Shop, payment: Payment) => Promise<import("../../price.js").Money[]>} */
+async function readCharges(shop, payment) {
+  const { statements } = await shop.call("GET", `/v1/audit/${payment.eventId}/statements`);
+  return (payment.charges = statements[0]?.charges ?? []);
 }
 
-/** @type {import("./index.js").Play<{ fresh?: Payment, stable?: Payment }>} */
+/**
+ * Buys with all locks, and with the test card whose first reply the card gateway always loses. Returns the
+ * number of charges.
+ * @type {(shop: Shop, facts: Payments, key: keyof Payments) => Promise<number>}
+ */
+async function payWith(shop, facts, key) {
+  const headers = { "lock-strategy": "raft", "charge-strategy": "raft", "payment-key": key };
+  facts[key] = undefined;
+  /** @type {Payment} */
+  const payment = (facts[key] = { eventId: await shop.createSale("lost-reply", 1, headers) });
+  await shop.buy("Ana", payment.eventId, headers, "card_lost_reply");
+  const { verdict, double_charged: extra } = await shop.audit(payment.eventId);
+  const { length } = await readCharges(shop, payment);
+  // The picture has two calls to the card gateway.
+  expect(length === extra + 1 && (extra === 1 || verdict === "pass"));
+  payment.isJudged = true;
+  return length;
+}
+
+/** @type {import("./index.js").Play<Payments>} */
 export const lostReply = {
   place: "billing",
   moves: [
     async (shop, facts, reveal) => {
-      facts.fresh = await payWith(shop, "fresh");
-      await reveal(facts.fresh.charges.length - 1);
-      expect(facts.fresh.charges.length === 2);
+      const charges = await payWith(shop, facts, "fresh");
+      await reveal(charges - 1);
+      expect(charges === 2);
     },
-    async (shop, facts) => {
-      facts.stable = await payWith(shop, "stable");
-      expect(facts.stable.charges.length === 1);
-    },
+    async (shop, facts) => expect((await payWith(shop, facts, "stable")) === 1),
   ],
   retryFrom: (frame) => frame,
-  draw: ({ fresh, stable }) => drawPair(drawRetry("fresh", fresh), drawRetry("stable", stable)),
+  async reread(shop, { fresh, stable }) {
+    for (const payment of [fresh, stable]) if (payment && !payment.isJudged) await readCharges(shop, payment);
+  },
+  draw({ fresh, stable }, _, isInterrupted) {
+    /** @param {Payment} [payment] */
+    const unlessRunning = (payment) => (payment?.isJudged || isInterrupted ? payment : undefined);
+    return drawPair(drawRetry("fresh", unlessRunning(fresh)), drawRetry("stable", unlessRunning(stable)));
+  },
 };

@@ -1,15 +1,18 @@
 // The beat in which the phones race for one seat, without and with the lock.
 
 import { freshKey } from "../../api.js";
+import { invitation } from "../../invitation.js";
 import { drawPair } from "../../pictures/pair.js";
 import { drawHall } from "../../pictures/hall.js";
+import { drawInvitationHalf } from "../../pictures/titles.js";
 import { t } from "../../words.js";
 import { feed } from "../feed.js";
-import { expect } from "../shop.js";
+import { expect, isComplete } from "../shop.js";
 
 /**
  * @typedef {import("../shop.js").Shop} Shop
- * @typedef {{ eventId?: string, sold?: number, soldOut?: number, look?: "good" | "bad" }} Side
+ * @typedef {import("../shop.js").Audit} Audit
+ * @typedef {{ eventId?: string, isCounted?: boolean, sold?: number, soldOut?: number, verdict?: string }} Side
  */
 
 const DELAYED = "inventory.critical-section";
@@ -27,7 +30,7 @@ async function open(shop, strategy) {
   return { eventId };
 }
 
-/** @type {(shop: Shop, side?: Side) => Promise<import("../shop.js").Audit>} */
+/** @type {(shop: Shop, side?: Side) => Promise<Audit>} */
 async function count(shop, side) {
   expect(side?.eventId);
   await shop.until(
@@ -35,16 +38,24 @@ async function count(shop, side) {
     "No phone has bought the seat.",
   );
   const audit = await shop.audit(side.eventId);
-  Object.assign(side, {
-    sold: audit.sold,
-    soldOut: audit.purchases.sold_out,
-    look: audit.verdict === "pass" ? "good" : "bad",
-  });
+  note(side, audit);
+  side.isCounted = true;
   return audit;
 }
 
-/** @type {(title: string, side?: Side) => SVGElement} */
-const hall = (title, side) => drawHall({ ...side, title, capacity: 1, sales: feed.salesOf(side?.eventId) });
+/** @type {(side: Side, audit: Audit) => void} */
+function note(side, { sold, purchases, verdict }) {
+  Object.assign(side, { sold, soldOut: purchases.sold_out, verdict });
+}
+
+/** @type {(title: string, side: Side | undefined, isInterrupted: boolean) => SVGElement} */
+function hall(title, { eventId, isCounted, sold, soldOut, verdict } = {}, isInterrupted) {
+  const sale = { title, eventId, capacity: 1, sales: feed.salesOf(eventId) };
+  if (!isCounted && !(eventId && isInterrupted)) return drawHall(sale);
+  // A sale that was interrupted before its count may not have had a race.
+  const look = verdict === "fail" ? "bad" : isCounted ? "good" : "unsure";
+  return drawHall({ ...sale, sold, soldOut, look });
+}
 
 /** @type {import("./index.js").Play<{ weak?: Side, safe?: Side }>} */
 export const room = {
@@ -65,6 +76,20 @@ export const room = {
     },
   ],
   retryFrom: (frame) => frame - (frame % 2),
-  check: async (shop, facts) => Object.values(facts).some(({ sold }) => !sold) && shop.expectArmed(DELAYED),
-  draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), weak), hall(t("With the lock"), safe)),
+  check: async (shop, facts) =>
+    Object.values(facts).some(({ isCounted }) => !isCounted) && shop.expectArmed(DELAYED),
+  // A sale stays open after its count, and a phone that was offline sends its order late.
+  async reread(shop, facts, isInterrupted) {
+    for (const side of Object.values(facts).filter(({ isCounted }) => isCounted || isInterrupted)) {
+      const audit = await shop.call("GET", `/v1/audit/${side.eventId}`);
+      if (isComplete(audit)) note(side, audit);
+    }
+  },
+  draw: ({ weak, safe }, _, isInterrupted) =>
+    drawPair(
+      hall(t("Without the lock"), weak, isInterrupted),
+      !weak?.isCounted && !safe && invitation.isReachable
+        ? drawInvitationHalf(invitation, feed.audience.phones)
+        : hall(t("With the lock"), safe, isInterrupted),
+    ),
 };

@@ -9,16 +9,18 @@ import { LOCK_ALONE } from "../../strategies.js";
 import { lookOf } from "../../verdicts.js";
 import { t } from "../../words.js";
 import { feed } from "../feed.js";
-import { expect } from "../shop.js";
+import { INTERRUPTED, expect, isComplete } from "../shop.js";
 
 /**
  * @typedef {import("../shop.js").Shop} Shop
  * @typedef {import("../../verdicts.js").Result & { sold_out: number }} Result
- * @typedef {{
- *   eventId?: string,
- *   result?: Result,
- *   statements?: import("../../pictures/cards.js").Statement[],
- * }} Side one half of a picture
+ *
+ * @typedef {object} Side one half of a picture
+ * @property {string} [eventId]
+ * @property {Result} [result]
+ * @property {boolean} [isJudged] whether the round has ended with a verdict
+ * @property {import("../../pictures/cards.js").Statement[]} [statements]
+ *
  * @typedef {{ weak?: Side, safe?: Side }} Facts
  */
 
@@ -47,7 +49,11 @@ async function play(shop, side, request) {
   const { id, event_id: eventId } = await shop.startRound(request);
   side.eventId = eventId;
   const { result } = await shop.until(async () => {
-    const round = await shop.call("GET", `/v1/rounds/${id}`);
+    const round = await shop.call("GET", `/v1/rounds/${id}`).catch((error) => {
+      // A restart or a cleared stage has removed it.
+      expect(error.slug !== "not-found", INTERRUPTED);
+      throw error;
+    });
     return round.status !== "running" && round;
   });
   expect(result, "The round could not finish.");
@@ -57,18 +63,57 @@ async function play(shop, side, request) {
     lookOf(result) !== "unsure",
     "Some buyers or records are without an answer, so the result is unknown.",
   );
+  side.isJudged = true;
   return result;
 }
+
+/**
+ * Reads the records of a round that has no verdict, because its purchases continue without the page. Records
+ * can prove damage. But they also agree if every buyer got an error, so they prove no pass.
+ * @type {(shop: Shop, side?: Side) => Promise<void>}
+ */
+async function recount(shop, side) {
+  if (!side?.eventId || side.isJudged) return;
+  /** @type {import("../shop.js").Audit} */
+  const audit = await shop.call("GET", `/v1/audit/${side.eventId}`);
+  // Without a service's records, the audit's figures are not counts.
+  if (!isComplete(audit)) return;
+  const { capacity, sold, oversold, double_charged, purchases } = audit;
+  const verdict = audit.verdict === "fail" ? "fail" : "unknown";
+  side.result = {
+    verdict,
+    capacity,
+    sold,
+    sold_out: purchases.sold_out,
+    oversold,
+    double_charged,
+    unserved: 0,
+  };
+}
+
+/** @type {(shop: Shop, facts: Facts) => Promise<void>} */
+async function recountSides(shop, { weak, safe }) {
+  for (const side of [weak, safe]) await recount(shop, side);
+}
+
+/** @type {(shop: Shop, side: Side) => Promise<void>} */
+async function readStatements(shop, side) {
+  side.statements = (await shop.call("GET", `/v1/audit/${side.eventId}/statements`)).statements;
+}
+
+/** @type {(side: Side, isInterrupted: boolean) => ReturnType<typeof lookOf>} */
+const lookOfSide = ({ eventId, result }, isInterrupted) =>
+  lookOf(result) || (eventId && isInterrupted ? "unsure" : "");
 
 /** @type {(shop: Shop, side: Side, strategy: string) => Promise<Result>} */
 async function clickTwice(shop, side, strategy) {
   const result = await play(shop, side, { ...CLICKS, charge_strategy: strategy });
-  side.statements = (await shop.call("GET", `/v1/audit/${side.eventId}/statements`)).statements;
+  await readStatements(shop, side);
   return result;
 }
 
-/** @type {(title: string, side?: Side) => SVGElement} */
-const hall = (title, { eventId, result } = {}) =>
+/** @type {(title: string, side: Side | undefined, isInterrupted: boolean) => SVGElement} */
+const hall = (title, { eventId, result } = {}, isInterrupted) =>
   drawHall({
     title,
     eventId,
@@ -76,18 +121,18 @@ const hall = (title, { eventId, result } = {}) =>
     sales: feed.salesOf(eventId),
     sold: result?.sold,
     soldOut: result?.sold_out,
-    look: lookOf(result),
+    look: lookOfSide({ eventId, result }, isInterrupted),
   });
 
-/** @type {(title: string, side?: Side) => SVGElement} */
-const cards = (title, { eventId, result, statements } = {}) =>
+/** @type {(title: string, side: Side | undefined, isInterrupted: boolean) => SVGElement} */
+const cards = (title, { eventId, result, statements } = {}, isInterrupted) =>
   drawCards({
     title,
     eventId,
     statements,
     buyers: CLICKS.buyers,
     doubleCharged: result?.double_charged,
-    look: lookOf(result),
+    look: lookOfSide({ eventId, result }, isInterrupted),
   });
 
 /** @type {import("./index.js").Play<{}>} */
@@ -110,7 +155,9 @@ export const oversold = {
       expect((await play(shop, (facts.safe = {}), { ...SALE, strategy: LOCK_ALONE })).verdict === "pass"),
   ],
   retryFrom: (frame) => frame,
-  draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), weak), hall(t("With the lock"), safe)),
+  reread: recountSides,
+  draw: ({ weak, safe }, _, isInterrupted) =>
+    drawPair(hall(t("Without the lock"), weak, isInterrupted), hall(t("With the lock"), safe, isInterrupted)),
 };
 
 /** @type {import("./index.js").Play<Facts>} */
@@ -124,8 +171,12 @@ export const mutex = {
     },
   ],
   retryFrom: (frame) => frame,
-  draw: ({ weak }) =>
-    drawPair(drawMutexes(countInventories(), Boolean(weak?.result?.oversold)), hall(t("With a mutex"), weak)),
+  reread: recountSides,
+  draw: ({ weak }, _, isInterrupted) =>
+    drawPair(
+      drawMutexes(countInventories(), Boolean(weak?.result?.oversold)),
+      hall(t("With a mutex"), weak, isInterrupted),
+    ),
 };
 
 /** @type {import("./index.js").Play<Facts>} */
@@ -140,5 +191,14 @@ export const doubleClick = {
     async (shop, facts) => expect((await clickTwice(shop, (facts.safe = {}), LOCK_ALONE)).verdict === "pass"),
   ],
   retryFrom: (frame) => frame,
-  draw: ({ weak, safe }) => drawPair(cards(t("Without the lock"), weak), cards(t("With the lock"), safe)),
+  async reread(shop, facts, isInterrupted) {
+    if (!isInterrupted) return;
+    await recountSides(shop, facts);
+    for (const side of [facts.weak, facts.safe]) if (side?.result) await readStatements(shop, side);
+  },
+  draw: ({ weak, safe }, _, isInterrupted) =>
+    drawPair(
+      cards(t("Without the lock"), weak, isInterrupted),
+      cards(t("With the lock"), safe, isInterrupted),
+    ),
 };

@@ -166,7 +166,8 @@ const inTransactions = play(
 export const transaction = {
   ...inTransactions,
   strategy: "transaction",
-  draw: (facts, frame) => (frame.key ? inTransactions.draw(facts, frame) : drawIsolation(LEVELS, TICKETS)),
+  draw: (facts, frame, isInterrupted) =>
+    frame.key ? inTransactions.draw(facts, frame, isInterrupted) : drawIsolation(LEVELS, TICKETS),
 };
 
 export const statement = play("database", [

@@ -75,7 +75,7 @@ export default {
   },
   "race": {
     entry: "Slow it down",
-    question: "How can one seat be sold twice?",
+    question: "What if two requests overlap?",
     minutes: 3,
     frames: [
       {
@@ -203,7 +203,7 @@ export default {
     ],
   },
   "statement": {
-    entry: "Try a repair",
+    entry: "Try another way",
     question: "Is one statement enough?",
     minutes: 2,
     frames: [
@@ -254,7 +254,7 @@ export default {
     ],
   },
   "paused": {
-    entry: "Break the lock",
+    entry: "Test the lock",
     question: "Is the lock enough?",
     minutes: 3,
     frames: [

@@ -75,7 +75,7 @@ export default {
   },
   "race": {
     entry: "A cámara lenta",
-    question: "¿Cómo se vende un asiento dos veces?",
+    question: "¿Y si dos peticiones se solapan?",
     minutes: 3,
     frames: [
       {
@@ -203,7 +203,7 @@ export default {
     ],
   },
   "statement": {
-    entry: "Probar un arreglo",
+    entry: "Probar de otra forma",
     question: "¿Basta una sola sentencia?",
     minutes: 2,
     frames: [
@@ -254,7 +254,7 @@ export default {
     ],
   },
   "paused": {
-    entry: "Romper el bloqueo",
+    entry: "Probar el bloqueo",
     question: "¿Basta con el bloqueo?",
     minutes: 3,
     frames: [
