@@ -61,9 +61,9 @@ def votes(loadtest: Path, phones: int) -> Cost:
             ("/v1/poll/answers", {"poll": POLL["id"], "phone": phone, "option": 1}),
             ("/v1/scene/votes", {"voter": phone, "guess": True}),
         ]:
-            status, answer = request(connection, path, body)
+            status, response = request(connection, path, body)
             if status != 200:
-                raise NoResult(f"{path}: {status or 'no response'}: {answer}")
+                raise NoResult(f"{path}: {status or 'no response'}: {response}")
 
     numbers = itertools.count()
     with shop_beside(loadtest) as shop, closing(connect(shop.port)) as connection:

@@ -100,14 +100,14 @@ def request(
 def call(port: int, path: str, body: object = None, headers: Headers = None, method: str = "") -> Any:
     """Sends a request on a new connection, and returns the response's body. Exits unless it succeeds."""
     with closing(connect(port)) as connection:
-        status, answer = request(connection, path, body, headers, method)
+        status, response = request(connection, path, body, headers, method)
     if not 200 <= status < 300:
-        raise SystemExit(f"{path} has failed: {status or 'no response'}: {answer}")
-    return answer
+        raise SystemExit(f"{path} has failed: {status or 'no response'}: {response}")
+    return response
 
 
 def wait_until_ready(process: subprocess.Popen[bytes], output: Path) -> int:
-    """Returns the port of the box office. It reads the shop's own line, because another shop may answer on a
+    """Returns the port of the box office. It reads the shop's own line, because another shop may respond on a
     port.
     """
     deadline = time.monotonic() + READY_WITHIN_S

@@ -60,7 +60,7 @@ RESPONSE = b'HTTP/1.1 201 Created\r\nContent-Type: application/json\r\nContent-L
 
 
 class Server(asyncio.Protocol):
-    """Answers at the end of each JSON body."""
+    """Responds at the end of each JSON body."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)

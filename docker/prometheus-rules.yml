@@ -29,7 +29,7 @@ groups:
         annotations:
           summary: A card was charged twice with the strategy {{ $labels.strategy }}. GET /v1/audit names the event.
 
-      # A leader that is cut off can still call itself the leader, so a majority must know one. `absent` also fires if no member answers.
+      # A leader that is cut off can still call itself the leader, so a majority must know one. `absent` also fires if no member responds.
       - alert: NoLeader
         expr: absent(sum(raft_has_leader{service="lock-node"}) > max(raft_voters{service="lock-node"}) / 2)
         for: 30s

@@ -10,7 +10,7 @@ from databases import DEADLINE_S
 
 
 class Shop:
-    """One instance of the shop, with one connection. Its gateway declines the buyer `poor`, and answers 400
+    """One instance of the shop, with one connection. Its gateway declines the buyer `poor`, and responds with 400
     for `unknown`.
     """
 

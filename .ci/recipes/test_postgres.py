@@ -32,9 +32,9 @@ def test_psycopg_saves_the_payment_only_with_autocommit(
     assert manual.mentions("`psycopg.connect(url, autocommit=True)`")
     shop = Shop(db).create({1: 1})
     shop.connection = psycopg.connect(db.address, **options)
-    answer = shop.buy("ana", "k", {1: 1})
+    response = shop.buy("ana", "k", {1: 1})
     shop.connection.close()
-    assert (answer, db.column("select status from purchase")) == ("paid", [stored])
+    assert (response, db.column("select status from purchase")) == ("paid", [stored])
 
 
 def test_psycopg_refuses_a_whole_block_with_values(db: Database) -> None:
@@ -59,18 +59,18 @@ def test_the_timeout_frees_the_event_of_a_paused_buyer_who_can_then_retry(db: Da
     db.address = psycopg.conninfo.make_conninfo(db.address, user=user, password=user)
     Shop(db).create({1: 2}).run(manual.block("timeout").replace("shop", user))
     a, b = Shop(db), Shop(db)
-    answers = []
+    responses = []
 
     def pause(sql: str) -> None:
         if sql.startswith("update event"):
             b.run(f"set lock_timeout = '{DEADLINE_S}s'")
-            answers.append(b.buy("ben", "k", {1: 1}))
+            responses.append(b.buy("ben", "k", {1: 1}))
 
     a.after_statement = pause
     with pytest.raises((psycopg.errors.IdleInTransactionSessionTimeout, psycopg.OperationalError)):
         a.buy("ana", "k", {1: 1})
     a.connection.close()  # without the timeout, its locks would block the rest of the test
-    assert (answers, Shop(db).buy("ana", "k", {1: 1}), stock(db)) == (["paid"], "paid", [(0, 2)])
+    assert (responses, Shop(db).buy("ana", "k", {1: 1}), stock(db)) == (["paid"], "paid", [(0, 2)])
 
 
 def test_psql_opens_and_enlarges_an_event(db: Database) -> None:

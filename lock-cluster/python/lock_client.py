@@ -48,7 +48,7 @@ from urllib.parse import urlsplit
 __version__ = "0.16.0"
 
 SESSIONS_PER_LOCK = 2  # of one client: the holder, and the next waiter
-ANSWER_BYTES_MAX = 65536
+RESPONSE_BYTES_MAX = 65536
 TOKEN_FLOOR_MAX = 2**61  # the cluster's limit, unless its tokens are higher
 TRIES_PER_ROUND = 10  # to find the leader behind a load balancer; then the client pauses
 
@@ -60,9 +60,9 @@ ACQUIRE_SPARE_SLOTS = 24
 # All times are in seconds.
 TTL_MIN = 0.5  # the cluster's limit
 WAIT_MAX = 60.0  # the cluster's limit
-ANSWER_TIME = 1.0  # for one request; then it is repeated, and the next member is asked, too
-LATE_ANSWER_TIME = 10.0  # how much longer the connection or the answer of a slow member may take
-LAST_ANSWER_TIME = 0.5  # for an answer that is on its way when a wait ends or is cancelled
+RESPONSE_TIME = 1.0  # for one request; then it is repeated, and the next member is asked, too
+LATE_RESPONSE_TIME = 10.0  # how much longer the connection or the response of a slow member may take
+LAST_RESPONSE_TIME = 0.5  # for a response that is on its way when a wait ends or is cancelled
 ELECTION_TIME = 4.0  # how long the end of a block waits for a leader to confirm the release
 KEEP_ALIVE_MAX = 2.0  # between two keep-alives of a long session; they also find a new leader
 ADDRESS_TIME = 5.0  # how long the addresses of a host name are reused
@@ -88,7 +88,7 @@ class LockTimeout(LockError):
 
 
 class LockUnavailable(LockError):
-    """No leader answered in time, or the cluster is at one of its limits. Retry later."""
+    """No leader responded in time, or the cluster is at one of its limits. Retry later."""
 
 
 class LockLost(Exception):
@@ -102,7 +102,7 @@ class LockLost(Exception):
 class LockClient:
     """Takes locks at the cluster's members in `urls`: a list, or one text with commas.
 
-    The client finds the leader. If a request gets no answer, the client repeats it with the same ids, so it
+    The client finds the leader. If a request gets no response, the client repeats it with the same ids, so it
     counts once. It also repeats a waiting request every 2 seconds over a new connection, in case a firewall
     has dropped the old one. The URL of one TCP load balancer is enough. Give it a health check, so that it
     stops choosing a member that hangs.
@@ -125,7 +125,7 @@ class LockClient:
 
     The members speak plain HTTP. For TLS, put a proxy in front of each member, and list the https URLs of all
     proxies: a member knows only the leader's plain address, which a client with TLS never uses. Let the
-    proxies wait for an answer for longer than your `wait`. The client checks each certificate and its host
+    proxies wait for a response for longer than your `wait`. The client checks each certificate and its host
     name. To trust other certificates than the system's, pass
     `ssl_context=ssl.create_default_context(cafile="our-ca.pem")`.
     """
@@ -141,8 +141,8 @@ class LockClient:
     ) -> None:
         nodes = [_Node.parse(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
         # A short session needs time to repeat a keep-alive before it ends.
-        answer_time = min(ANSWER_TIME, max(ttl, TTL_MIN) / 4)
-        self._cluster = _Cluster(nodes, (token or "").strip(), ssl_context, answer_time)
+        response_time = min(RESPONSE_TIME, max(ttl, TTL_MIN) / 4)
+        self._cluster = _Cluster(nodes, (token or "").strip(), ssl_context, response_time)
         self._ttl = ttl
         self._label = label
         self._token_floor = 0
@@ -154,9 +154,9 @@ class LockClient:
         function. This call alone acquires nothing.
 
         Waits up to `wait` seconds for them, at most 60, or raises a LockError. Choose 5 seconds or more to
-        outlast the election of a new leader. If the members do not answer, the error can come about half a
+        outlast the election of a new leader. If the members do not respond, the error can come about half a
         second later, and a wait below one second counts as one second. Members that were slow before get more
-        time: four times that of their last answer.
+        time: four times that of their last response.
 
         In an event loop, as with FastAPI, write `async with` or decorate an `async def`. Other tasks then run
         during the wait, and a cancelled task leaves the queue or releases the locks. The blocking forms raise
@@ -229,7 +229,7 @@ class Lock:
         closed = self._request.end_block(has_raised=kind is not None, is_destroyed=kind is GeneratorExit)
         if closed and kind is not GeneratorExit:  # a coroutine that is being destroyed cannot wait
             await _wait_for_future(
-                closed, LAST_ANSWER_TIME if kind is asyncio.CancelledError else ELECTION_TIME
+                closed, LAST_RESPONSE_TIME if kind is asyncio.CancelledError else ELECTION_TIME
             )
 
     def __call__(self, function: _Function) -> _Function:
@@ -387,7 +387,7 @@ class _Request:
         self.client = client
         self.names = names
         self.wait_until = _now() + wait
-        self.retry_until = _now() + max(wait, ANSWER_TIME)
+        self.retry_until = _now() + max(wait, RESPONSE_TIME)
         self.grant: Future[Grant] = Future()
         self.rejected_floor = 0
         self._owner = weakref.ref(owner)
@@ -470,8 +470,8 @@ class _Request:
         return self._released_at < math.inf or self._owner() is None or self._background is not _background()
 
     def is_overdue(self) -> bool:
-        # Even without a wait, a far client needs four answers: two from followers, the session and the grant.
-        grace = max(LAST_ANSWER_TIME, 4 * self.client._cluster.measured_time)
+        # Even without a wait, a far client needs four responses: two from followers, the session and the grant.
+        grace = max(LAST_RESPONSE_TIME, 4 * self.client._cluster.measured_time)
         return _now() > min(self.retry_until, self._released_at) + grace
 
     def timeout(self) -> LockTimeout:
@@ -586,16 +586,16 @@ class _Session:
         body = {"ttl_ms": round(self._ttl * 1000), "label": client._label, "token_floor": floor}
         # A cancellation does not stop this call at once: the close could overtake it, and the session would
         # stay open.
-        answer = await self._cluster.call(
+        response = await self._cluster.call(
             _Call("PUT", self._path, body, request.is_overdue, request.retry_until)
         )
-        if answer.status == 400 and floor > TOKEN_FLOOR_MAX and "token_floor" in str(answer):
+        if response.status == 400 and floor > TOKEN_FLOOR_MAX and "token_floor" in str(response):
             client._high_floor = 0
             request.rejected_floor = floor
             return await self.open()
-        if answer.status not in (200, 201):
-            raise answer.error()
-        self._renewed_at = answer.sent_at
+        if response.status not in (200, 201):
+            raise response.error()
+        self._renewed_at = response.sent_at
 
     async def acquire(self) -> int | None:
         """Returns the fencing token, or None if the session has ended or the cluster has dropped
@@ -607,7 +607,7 @@ class _Session:
         body = {"acquire_id": 1, "names": request.names, "wait_ms": round(wait * 1000)}
         path = f"{self._path}/acquisitions"
         try:
-            answer = await self._cluster.call(
+            response = await self._cluster.call(
                 _Call(
                     "POST",
                     path,
@@ -620,20 +620,20 @@ class _Session:
         except LockUnavailable:
             if _now() < request.retry_until:
                 return None
-            # A new leader counts the wait from the beginning, so it answers too late. The keep-alives show
+            # A new leader counts the wait from the beginning, so it responds too late. The keep-alives show
             # that it works.
             if self._renewed_at > asked_at and not self._cluster.failure:
                 raise request.timeout() from None
             raise
-        if answer.status == 201:
+        if response.status == 201:
             self._was_granted = True
-            return None if self.has_ended() else int(answer.body["fencing_token"])
-        if answer.reason in ("lock-held", "lock-wait-timeout"):
+            return None if self.has_ended() else int(response.body["fencing_token"])
+        if response.reason in ("lock-held", "lock-wait-timeout"):
             raise request.timeout()
         # A member releases an acquire whose connection has closed, and tells that to the retry.
-        if answer.reason in ("already-released", "session-expired"):
+        if response.reason in ("already-released", "session-expired"):
             return None
-        raise answer.error()
+        raise response.error()
 
     async def keep_alive_and_close(self) -> None:
         with suppress(LockError):
@@ -651,10 +651,10 @@ class _Session:
                     self.has_ended,
                     is_urgent=lambda: self._was_granted,
                 )
-                answer = await self._cluster.call(keep_alive)
-                if answer.status != 200 or answer.body.get("broken", True):
+                response = await self._cluster.call(keep_alive)
+                if response.status != 200 or response.body.get("broken", True):
                     break
-                self._renewed_at = answer.sent_at
+                self._renewed_at = response.sent_at
         # First tell the caller, then the cluster, which grants the locks to the next client at once.
         self.end()
         expired_at = _now() + self._ttl + ELECTION_TIME
@@ -716,20 +716,20 @@ class _Call:
     method: str
     path: str
     body: object
-    give_up: Callable[[], bool]  # also stops the wait for an answer
+    give_up: Callable[[], bool]  # also stops the wait for a response
     # A round through the members that ends after this time is the last, unless a try is open.
     retry_until: float = math.inf
     wait: float = 0  # how long the leader may keep the call in its queue
     is_urgent: Callable[[], bool] = lambda: False  # true for the calls of a holder
     # Those that are open, the oldest first.
-    tries: dict[asyncio.Task[_Answer], _Try] = field(default_factory=dict)
+    tries: dict[asyncio.Task[_Response], _Try] = field(default_factory=dict)
     begun: float = field(default_factory=time.monotonic)
     repeat_at: float = math.inf  # when the leader gets the call again, by `time.monotonic`
     may_be_balanced: bool = False  # a follower has named no leader that this client can reach
     # A try has made progress, or the call has got a slot.
     changed: asyncio.Event = field(default_factory=asyncio.Event)
 
-    async def close(self, tries: list[asyncio.Task[_Answer]]) -> None:
+    async def close(self, tries: list[asyncio.Task[_Response]]) -> None:
         """Returns when the connections of `tries` are closed, so that their slots can be used again."""
         for sending in tries:
             del self.tries[sending]
@@ -750,7 +750,7 @@ class _Try:
 
 
 @dataclass
-class _Answer:
+class _Response:
     status: int
     body: dict[str, Any]
     sent_at: float
@@ -762,7 +762,7 @@ class _Answer:
 
     @property
     def is_final(self) -> bool:
-        """Is false if another member may answer better. An error without a reason comes from another kind of
+        """Is false if another member may respond better. An error without a reason comes from another kind of
         server.
         """
         if self.status < 300 or self.reason == "lock-wait-timeout":
@@ -771,7 +771,7 @@ class _Answer:
 
     def error(self) -> LockError:
         kind = LockUnavailable if self.status == 429 else LockError
-        return kind(f"the lock cluster answered {self}")
+        return kind(f"the lock cluster responded with {self}")
 
     def __str__(self) -> str:
         return _printable(f"{self.status} {self.reason}: {self.body.get('detail', '')}")
@@ -840,7 +840,7 @@ class _Connections:
 
 class _Cluster:
     def __init__(
-        self, nodes: list[_Node], token: str, tls: ssl.SSLContext | None, answer_time: float
+        self, nodes: list[_Node], token: str, tls: ssl.SSLContext | None, response_time: float
     ) -> None:
         if not nodes:
             raise ValueError("a lock client needs the URL of at least one member")
@@ -855,31 +855,31 @@ class _Cluster:
                 "the client token cannot be sent in an HTTP header, because it has a line break or another "
                 "unprintable character; use a token of one line, such as one from `openssl rand -hex 32`"
             )
-        self.failure = ""  # the last one since a leader has answered
-        self.measured_time = 0.0  # of the last answer to a request without a wait
+        self.failure = ""  # the last one since a leader has responded
+        self.measured_time = 0.0  # of the last response to a request without a wait
         self._nodes = nodes
         self._leader = nodes[0]
-        self._unreachable: set[_Node] = set()  # those whose last try got no answer
+        self._unreachable: set[_Node] = set()  # those whose last try got no response
         self._token = token
         self._tls = tls
-        self._answer_time = answer_time
+        self._response_time = response_time
 
     def shares_a_member_with(self, other: _Cluster) -> bool:
         return any(node in other._nodes for node in self._nodes)
 
-    async def call(self, call: _Call) -> _Answer:
-        """Sends the same request to one member after the other, until the leader answers it."""
+    async def call(self, call: _Call) -> _Response:
+        """Sends the same request to one member after the other, until the leader responds to it."""
         try:
             while not call.give_up():
-                if answer := await self._ask_each_node(call):
-                    return answer
+                if response := await self._ask_each_node(call):
+                    return response
                 if _now() > call.retry_until and not call.tries:
                     break
                 await asyncio.sleep(random.uniform(0.05, 0.15))  # an election may be in progress
         finally:
             await call.close(list(call.tries))
             self._connections().claim(call, 0)
-        raise _no_leader(self.failure or "no answer")
+        raise _no_leader(self.failure or "no response")
 
     def _connections(self) -> _Connections:
         by_cluster = _background().connections
@@ -887,41 +887,41 @@ class _Cluster:
             by_cluster[self] = _Connections()
         return by_cluster[self]
 
-    async def _ask_each_node(self, call: _Call) -> _Answer | None:
+    async def _ask_each_node(self, call: _Call) -> _Response | None:
         nodes = list(dict.fromkeys([self._leader, *random.sample(self._nodes, len(self._nodes))]))
         untrusted = 0
         for node in nodes:
             try:
                 if (sending := await self._send_while_useful(node, call)) is None:
                     return None
-                node = call.tries.pop(sending).node  # another one, if its answer is late
+                node = call.tries.pop(sending).node  # another one, if its response is late
                 # Behind a load balancer, the other tries at this address may be at a member that hangs. Do
                 # not wait for them.
                 for sent in call.tries.values():
                     if sent.node == node:
                         sent.due_at = -math.inf
-                answer = sending.result()
+                response = sending.result()
             except (OSError, ValueError, asyncio.TimeoutError, http.client.HTTPException) as error:
                 # The outcome is unknown. A retry is safe, because the cluster recognizes the ids.
-                self.failure = f"{node}: {_printable(str(error)) or 'no answer'}"
+                self.failure = f"{node}: {_printable(str(error)) or 'no response'}"
                 untrusted += isinstance(error, ssl.SSLCertVerificationError)
                 self._unreachable.add(node)
                 continue
             self._unreachable.discard(node)
-            if answer.is_final:
+            if response.is_final:
                 self._leader = node
                 self.failure = ""
-                return answer
-            leader = self._reachable_leader(answer)
+                return response
+            leader = self._reachable_leader(response)
             if leader and leader not in nodes:
                 nodes.append(leader)  # last, because a follower also names a leader that has died
-            if answer.status == 421 and not leader and len(nodes) < TRIES_PER_ROUND:
+            if response.status == 421 and not leader and len(nodes) < TRIES_PER_ROUND:
                 # The address may be a load balancer, which passes the next connection to another member.
                 call.may_be_balanced = True
                 nodes.append(node)
                 continue
-            self.failure = f"{node} answered {answer}"
-            if self._tls and answer.reason == "not-leader":
+            self.failure = f"{node} responded with {response}"
+            if self._tls and response.reason == "not-leader":
                 self.failure += "; with https, the client needs the URL of every member"
         if untrusted == len(nodes):
             raise LockError(
@@ -929,11 +929,11 @@ class _Cluster:
             )
         return None
 
-    def _reachable_leader(self, answer: _Answer) -> _Node | None:
+    def _reachable_leader(self, response: _Response) -> _Node | None:
         """Returns the leader that a follower names, if it is in our list. A new address is first tried in the
         background.
         """
-        named = self._named_leader(answer)
+        named = self._named_leader(response)
         if named is None or named in self._nodes:
             return named
         probes = self._connections().probes
@@ -950,21 +950,21 @@ class _Cluster:
             writer.transport.abort()
             self._nodes.append(node)
         except (OSError, asyncio.TimeoutError):
-            await asyncio.sleep(self._answer_time)  # or each 421 would start a new probe
+            await asyncio.sleep(self._response_time)  # or each 421 would start a new probe
         finally:
             del self._connections().probes[node]
 
-    def _named_leader(self, answer: _Answer) -> _Node | None:
+    def _named_leader(self, response: _Response) -> _Node | None:
         # A member names the address behind the TLS proxy. A request to it would show the token and the
         # session's id.
-        leader = answer.body.get("leader")
+        leader = response.body.get("leader")
         url = leader.get("client_url") if isinstance(leader, dict) else None
         if not self._tls and isinstance(url, str) and url.startswith("http://"):
             with suppress(ValueError):
                 return _Node.parse(url)
         return None
 
-    async def _send_while_useful(self, node: _Node, call: _Call) -> asyncio.Task[_Answer] | None:
+    async def _send_while_useful(self, node: _Node, call: _Call) -> asyncio.Task[_Response] | None:
         """Asks `node`, unless an open try there still has time. Returns the first try of the call that ends,
         at any member.
         """
@@ -1009,15 +1009,15 @@ class _Cluster:
                 raise asyncio.TimeoutError
         return None
 
-    def _tries_to_close(self, call: _Call) -> list[asyncio.Task[_Answer]]:
+    def _tries_to_close(self, call: _Call) -> list[asyncio.Task[_Response]]:
         """Chooses the tries that make room for new ones. While spare slots are free, most stay open for a
-        late answer.
+        late response.
         """
         tries = list(call.tries)
         if not tries or any(sending.done() for sending in tries):
             return []
         newest = call.tries[tries[-1]]
-        has_had_time = time.monotonic() - newest.active_at >= max(self._answer_time, 2 * self.measured_time)
+        has_had_time = time.monotonic() - newest.active_at >= max(self._response_time, 2 * self.measured_time)
         without_slot = self._connections().spares(call).queue
         if not call.wait:
             # The next try replaces this one. So a keep-alive gets a new connection, even if no slot becomes
@@ -1030,7 +1030,7 @@ class _Cluster:
             if call in without_slot and newest.node != self._leader:
                 return tries[-1:]
         elif without_slot and newest.is_sent and has_had_time:
-            return tries[:-1]  # a follower would have answered the newest try by now
+            return tries[:-1]  # a follower would have responded to the newest try by now
         # The first try and the two newest stay open, because any of them may have been lost on its way.
         at_same_node = [sending for sending in tries if call.tries[sending].node == newest.node]
         return at_same_node[1:-2]
@@ -1042,7 +1042,7 @@ class _Cluster:
         now = time.monotonic()
         if node == self._leader:
             call.repeat_at = now + self._time_between_repeats(call)
-        started = _Try(node, due_at=now + self._answer_time, active_at=now)
+        started = _Try(node, due_at=now + self._response_time, active_at=now)
         sending = asyncio.create_task(self._send(started, call))
         sending.add_done_callback(lambda _: call.changed.set())
         call.tries[sending] = started
@@ -1053,14 +1053,14 @@ class _Cluster:
             # A waiting acquire is repeated half as often, because each repeat costs the cluster a write to
             # its log.
             wait_left = call.begun + call.wait - time.monotonic()
-            return max(self._answer_time, min(wait_left, 2 * self._answer_time))
+            return max(self._response_time, min(wait_left, 2 * self._response_time))
         if call.may_be_balanced:
             # A load balancer can choose a member that hangs several times in a row, so a keep-alive needs
             # more tries.
-            return max(self._answer_time / 4, min(2 * self.measured_time, self._answer_time))
-        return self._answer_time
+            return max(self._response_time / 4, min(2 * self.measured_time, self._response_time))
+        return self._response_time
 
-    async def _send(self, current: _Try, call: _Call) -> _Answer:
+    async def _send(self, current: _Try, call: _Call) -> _Response:
         node = current.node
         begun = time.monotonic()
         body = "" if call.body is None else json.dumps(call.body)
@@ -1074,7 +1074,7 @@ class _Cluster:
             if asyncio.current_task() not in call.tries:
                 raise asyncio.CancelledError
             sent_at = _now()
-            current.due_at = time.monotonic() + call.wait + self._answer_time
+            current.due_at = time.monotonic() + call.wait + self._response_time
             writer.write("\r\n".join([*lines, "", body]).encode())  # members compare the token as UTF-8
             current.active_at = time.monotonic()
             current.is_sent = True
@@ -1082,28 +1082,30 @@ class _Cluster:
                 call.changed.set()  # it can release its request slot now
             # Only the first byte may take as long as the wait. The rest has one limit, however slowly it
             # arrives.
-            first = await asyncio.wait_for(reader.read(1), call.wait + self._answer_time + LATE_ANSWER_TIME)
-            answer = await asyncio.wait_for(_read_answer(reader, first, sent_at), self._answer_time)
-            # A follower answers sooner than the leader, which needs a majority. So its answer never lowers
+            first = await asyncio.wait_for(
+                reader.read(1), call.wait + self._response_time + LATE_RESPONSE_TIME
+            )
+            response = await asyncio.wait_for(_read_response(reader, first, sent_at), self._response_time)
+            # A follower responds sooner than the leader, which needs a majority. So its response never lowers
             # the time.
             if not call.wait:
                 self.measured_time = max(
-                    time.monotonic() - begun, 0 if answer.is_final else self.measured_time
+                    time.monotonic() - begun, 0 if response.is_final else self.measured_time
                 )
-            return answer
+            return response
         finally:
             writer.transport.abort()
 
     async def _connect(self, node: _Node) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         failure: Exception = OSError("the host name was not found")
-        addresses = await _background().addresses(node.host, LATE_ANSWER_TIME)
+        addresses = await _background().addresses(node.host, LATE_RESPONSE_TIME)
         for address in addresses:
-            extra_time = LATE_ANSWER_TIME if address == addresses[-1] else 0
+            extra_time = LATE_RESPONSE_TIME if address == addresses[-1] else 0
             opening = asyncio.open_connection(
                 address, node.port, ssl=self._tls, server_hostname=node.host if self._tls else None
             )
             try:
-                return await asyncio.wait_for(opening, self._answer_time + extra_time)
+                return await asyncio.wait_for(opening, self._response_time + extra_time)
             except ssl.SSLError:
                 raise
             except (OSError, asyncio.TimeoutError) as error:
@@ -1112,35 +1114,37 @@ class _Cluster:
 
 
 def _no_leader(failure: str) -> LockUnavailable:
-    return LockUnavailable(f"no leader of the lock cluster answered in time ({failure})")
+    return LockUnavailable(f"no leader of the lock cluster responded in time ({failure})")
 
 
 def _printable(text: str) -> str:
     return "".join(filter(str.isprintable, text))
 
 
-async def _read_answer(reader: asyncio.StreamReader, data: bytes, sent_at: float) -> _Answer:
-    """Reads what follows `data`, until `http.client` finds a whole answer in it."""
-    while len(data) <= ANSWER_BYTES_MAX:
-        more = await reader.read(ANSWER_BYTES_MAX)
+async def _read_response(reader: asyncio.StreamReader, data: bytes, sent_at: float) -> _Response:
+    """Reads what follows `data`, until `http.client` finds a whole response in it."""
+    while len(data) <= RESPONSE_BYTES_MAX:
+        more = await reader.read(RESPONSE_BYTES_MAX)
         data += more
         if b"\r\n\r\n" in data:
             response = http.client.HTTPResponse(cast(socket.socket, _Received(data)))
             response.begin()
-            # An answer without a length ends with its connection.
+            # A response without a length ends with its connection.
             if response.length is not None or response.chunked or not more:
                 with suppress(http.client.IncompleteRead):
-                    return _Answer(response.status, _json_object(response), sent_at)
+                    return _Response(response.status, _json_object(response), sent_at)
         if not more:
-            raise ConnectionError("the connection was closed without a whole answer")
-    raise ValueError(f"the answer has more than {ANSWER_BYTES_MAX} bytes")
+            raise ConnectionError("the connection was closed without a whole response")
+    raise ValueError(f"the response has more than {RESPONSE_BYTES_MAX} bytes")
 
 
 def _json_object(response: http.client.HTTPResponse) -> dict[str, Any]:
     with suppress(ValueError, RecursionError, OverflowError):
         if isinstance(body := json.loads(response.read() or "{}"), dict):
             return body
-    raise ValueError(f"the answer has the status {response.status}, and does not come from the lock cluster")
+    raise ValueError(
+        f"the response has the status {response.status}, and does not come from the lock cluster"
+    )
 
 
 @dataclass
@@ -1265,7 +1269,7 @@ if sys.platform != "win32":
 
 @atexit.register
 def _finish_releases() -> None:
-    concurrent.futures.wait(_background().closing.copy(), LAST_ANSWER_TIME)
+    concurrent.futures.wait(_background().closing.copy(), LAST_RESPONSE_TIME)
 
 
 async def _wait_for_future(future: Future[Any], timeout: float | None) -> None:

@@ -11,17 +11,17 @@ token=${PRESENTER_TOKEN-}
 send() { # send URL [OPTIONS]: curl with JSON and the token; other users could read a token in an argument
   curl -s --noproxy '*' --max-time 40 -H 'Content-Type: application/json' -H @<(echo "Authorization: Bearer $token") "$@"
 }
-must() { # must URL [OPTIONS]: puts the answer into $answer, or prints the error and stops
-  answer=$(send -S --fail-with-body "$@") && return
-  echo "$answer" >&2
-  case $answer in *unauthorized*) echo "Set PRESENTER_TOKEN and LOCK_CLIENT_TOKEN as the shop has them." >&2 ;; esac
+must() { # must URL [OPTIONS]: puts the response into $response, or prints the error and stops
+  response=$(send -S --fail-with-body "$@") && return
+  echo "$response" >&2
+  case $response in *unauthorized*) echo "Set PRESENTER_TOKEN and LOCK_CLIENT_TOKEN as the shop has them." >&2 ;; esac
   exit 1
 }
 try() { # try LABEL URL [OPTIONS]: prints the status and the time of a request that may be refused
   send -o /dev/null -w "$1: %{http_code}, %{time_total} s\n" "${@:2}" || true
 }
-field() { # field NAME [N]: the first value of this name in $answer, or the Nth
-  grep -oE "\"$1\":(\"[^\"]*\"|[0-9]+)" <<<"$answer" | sed -n "${2:-1}p" | cut -d: -f2- | tr -d '"'
+field() { # field NAME [N]: the first value of this name in $response, or the Nth
+  grep -oE "\"$1\":(\"[^\"]*\"|[0-9]+)" <<<"$response" | sed -n "${2:-1}p" | cut -d: -f2- | tr -d '"'
 }
 random_id() { od -An -N16 -tx1 /dev/urandom | tr -d ' \n'; }
 
@@ -55,8 +55,8 @@ find_parts() { # exports the URLs of the shop's parts, whose ports differ if sev
   LOCK_URLS=$(urls_after '"nodes":')
   export INVENTORY_URLS BILLING_URLS LOCK_URLS
 }
-urls_after() { # urls_after TEXT: the URLs in $answer from this text to the next service, comma-separated
-  local rest=${answer#*"$1"}
+urls_after() { # urls_after TEXT: the URLs in $response from this text to the next service, comma-separated
+  local rest=${response#*"$1"}
   grep -oE '"url":"[^"]*"' <<<"${rest%%\"name\":*}" | cut -d'"' -f4 | paste -sd, -
 }
 find_service() { # find_service LOG: waits for the service that was started last, and puts its URL into $service

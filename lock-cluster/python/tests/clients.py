@@ -50,16 +50,16 @@ class WithClients(WithServers):
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0))) or None
                 if cut_off.is_set():
                     return
-                # A copy that ends with this request, because a keep-alive can arrive before the answer.
+                # A copy that ends with this request, because a keep-alive can arrive before the response.
                 so_far = [*seen, (self.command, self.path, body)]
                 seen.append(so_far[-1])
-                status, answer = request(leader, self.command, self.path, body, dict(self.headers))
-                reply = replacement if loses_reply(so_far) else (status, answer)
+                status, response = request(leader, self.command, self.path, body, dict(self.headers))
+                reply = replacement if loses_reply(so_far) else (status, response)
                 if reply:
-                    status, answer = reply
+                    status, response = reply
                     self.send_response_only(status)
                     self.end_headers()
-                    self.wfile.write(json.dumps(answer).encode() if answer else b"")
+                    self.wfile.write(json.dumps(response).encode() if response else b"")
 
             do_PUT = do_POST = do_DELETE = forward
 

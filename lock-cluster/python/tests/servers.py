@@ -47,7 +47,7 @@ def free_port():
 
 
 def until(condition, what):
-    """Returns the first true result of `condition`. A server that does not answer counts as false."""
+    """Returns the first true result of `condition`. A server that does not respond counts as false."""
     deadline = time.monotonic() + PATIENCE
     while time.monotonic() < deadline:
         with suppress(OSError, http.client.HTTPException):
@@ -151,7 +151,7 @@ class WithServers(unittest.TestCase):
 
     def locks(self):
         return until(
-            lambda: (answer := self.ask(self.leader(), "/v1/locks"))[0] == 200 and answer[1], "the locks"
+            lambda: (response := self.ask(self.leader(), "/v1/locks"))[0] == 200 and response[1], "the locks"
         )["locks"]
 
     def restart(self, id):

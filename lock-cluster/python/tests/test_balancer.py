@@ -76,7 +76,7 @@ class BalancerTests(WithClients):
     def test_a_request_waits_neither_for_the_named_leader_nor_between_followers(self) -> None:
         for self.drops_packets in (False, True):
             client = self.client([self.balancer(self.leader_after(6))], ttl=300)
-            client._cluster._answer_time = 3600  # so that a wait for the leader's own address never ends
+            client._cluster._response_time = 3600  # so that a wait for the leader's own address never ends
             # The pause between two rounds uses up the whole wait.
             with self.subTest(drops_packets=self.drops_packets), patch("random.uniform", return_value=11):
                 with client.lock("door", wait=10) as grant:

@@ -11,11 +11,11 @@ from servers import PATIENCE
 DELAY = 0.4
 
 
-@patch("lock_client.ANSWER_TIME", DELAY / 8)
+@patch("lock_client.RESPONSE_TIME", DELAY / 8)
 class DistanceTests(WithClients):
     MEMBERS = (1,)
 
-    def test_a_late_answer_counts_from_the_sending_of_its_try(self) -> None:
+    def test_a_late_response_counts_from_the_sending_of_its_try(self) -> None:
         url, _ = self.proxy(loses_reply=lambda _: time.sleep(DELAY))
         client = self.client([url], ttl=300)
         with client.lock("door", wait=PATIENCE) as grant:

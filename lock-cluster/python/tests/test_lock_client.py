@@ -119,7 +119,7 @@ class LockClientTests(WithClients):
         self.assertTrue(all(seen.count(sent) > 1 for sent in needed), seen)
         self.assert_nothing_is_left()
 
-    @patch("lock_client.ANSWER_TIME", 4)  # so that a busy machine has the time to send the acquire
+    @patch("lock_client.RESPONSE_TIME", 4)  # so that a busy machine has the time to send the acquire
     def test_a_grant_that_the_caller_never_receives_is_released(self):
         url, _ = self.proxy(loses_reply=lambda seen: seen[-1][1].endswith("/acquisitions"))
         with self.assertRaises(LockUnavailable), self.client([url], ttl=300).lock("door", wait=0):
@@ -127,7 +127,7 @@ class LockClientTests(WithClients):
         self.assert_nothing_is_left()
         self.assertEqual(self.take(self.client()), 2, "token 1 was granted")
 
-    @patch("lock_client.LAST_ANSWER_TIME", PATIENCE)  # so that a slow answer is no LockUnavailable
+    @patch("lock_client.LAST_RESPONSE_TIME", PATIENCE)  # so that a slow response is no LockUnavailable
     def test_an_error_in_the_block_and_a_wait_that_ends_leave_nothing(self):
         client = self.client(ttl=300)
         with self.assertRaises(KeyboardInterrupt), client.lock("door", "window"):

@@ -166,7 +166,7 @@ class LostLockTests(WithClients):
         lock.__exit__()
         self.assert_one_warning()
 
-    @patch("lock_client.LAST_ANSWER_TIME", PATIENCE)  # so that a slow answer is no LockUnavailable
+    @patch("lock_client.LAST_RESPONSE_TIME", PATIENCE)  # so that a slow response is no LockUnavailable
     def test_an_error_a_timeout_and_a_second_release_log_nothing(self) -> None:
         client = self.client(ttl=300)
         with suppress(KeyError), (outer := client.lock("door", wait=PATIENCE)):

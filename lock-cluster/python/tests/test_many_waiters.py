@@ -93,21 +93,21 @@ class ManyWaitersTests(WithClients):
         self.assertEqual(len(self.acquires), len(NAMES), "a waiter that loses its place opens a new session")
 
     @patch("lock_client.KEEP_ALIVE_MAX", 0.1)
-    @patch("lock_client.LATE_ANSWER_TIME", 3600)
+    @patch("lock_client.LATE_RESPONSE_TIME", 3600)
     @patch("lock_client.SPARE_SLOTS", 0)
     @patch("lock_client.REQUEST_SLOTS", 1)
     def test_a_holder_repeats_a_lost_keep_alive_while_no_slot_is_free(self) -> None:
         is_silent = threading.Event()
-        may_answer = threading.Event()
+        may_respond = threading.Event()
 
         def delay_the_reply(_: object) -> None:
             if is_silent.is_set():
-                may_answer.wait(PATIENCE)
+                may_respond.wait(PATIENCE)
 
         url, seen = self.proxy(delay_the_reply)
         client = self.client([url], ttl=300)
         with client.lock("gate", wait=PATIENCE), ExitStack() as cleanup:
-            cleanup.callback(may_answer.set)
+            cleanup.callback(may_respond.set)
             is_silent.set()
             seen.clear()
             waiters = self.threads.submit(asyncio.run, take_each(client, NAMES[:3]))

@@ -21,8 +21,8 @@ def seats() -> Iterator[int]:
     yield 1
 
 
-@patch("lock_client.LAST_ANSWER_TIME", PATIENCE)  # so that a slow answer is no LockUnavailable
-@patch("lock_client.ANSWER_TIME", PATIENCE)
+@patch("lock_client.LAST_RESPONSE_TIME", PATIENCE)  # so that a slow response is no LockUnavailable
+@patch("lock_client.RESPONSE_TIME", PATIENCE)
 class MisuseTests(WithClients):
     MEMBERS = (1,)
 

@@ -1,4 +1,4 @@
-"""The Python lock client with nodes that answer badly, and behind proxies with TLS."""
+"""The Python lock client with nodes that respond badly, and behind proxies with TLS."""
 
 import json
 import ssl
@@ -37,7 +37,7 @@ class BadNodeTests(WithClients):
         return f"http://127.0.0.1:{port}"
 
     def test_the_wait_ends_in_time_when_nodes_are_down_or_hang_or_trickle(self):
-        for answer in [None, (b"",), (b"HTTP/1.1 200 OK\r\nA: ", b"a"), (b"HTTP/1.1 200 OK\r\n\r\n", b" ")]:
+        for response in [None, (b"",), (b"HTTP/1.1 200 OK\r\nA: ", b"a"), (b"HTTP/1.1 200 OK\r\n\r\n", b" ")]:
             clock, started = [0], threading.Event()
 
             def now():
@@ -47,18 +47,20 @@ class BadNodeTests(WithClients):
                 started.set()
                 return clock[0]
 
-            client = self.client([self.bad_node(*answer) if answer else f"http://127.0.0.1:{free_port()}"])
-            client._cluster._answer_time = 3600  # so that only the end of the wait can end the request
+            client = self.client(
+                [self.bad_node(*response) if response else f"http://127.0.0.1:{free_port()}"]
+            )
+            client._cluster._response_time = 3600  # so that only the end of the wait can end the request
             with patch("lock_client._now", now):
                 waiter = self.threads.submit(self.take, client)
-                self.assertTrue((self.asked if answer else started).wait(PATIENCE))
+                self.assertTrue((self.asked if response else started).wait(PATIENCE))
                 clock[0] = PATIENCE + 0.51
                 self.assertRaises(LockUnavailable, waiter.result, PATIENCE)
 
     def test_a_leader_that_works_but_ends_the_wait_too_late_gives_a_timeout(self):
         url, seen = self.proxy(loses_reply=lambda _: False)
         client, ahead = self.client([url], ttl=300), 0
-        client._cluster._answer_time = 3600
+        client._cluster._response_time = 3600
         with (
             patch("lock_client._now", lambda: time.monotonic() + ahead),
             patch("lock_client.KEEP_ALIVE_MAX", 0.1),
@@ -71,7 +73,7 @@ class BadNodeTests(WithClients):
                 self.assertRaises(LockTimeout, waiter.result, PATIENCE)
             self.assert_nothing_is_left()
 
-    def test_an_endless_answer_names_the_limit(self):
+    def test_an_endless_response_names_the_limit(self):
         client = self.client([self.bad_node(b"HTTP/1.1 200 OK\r\n\r\n", b" " * 70000)])
 
         def error():
@@ -83,15 +85,15 @@ class BadNodeTests(WithClients):
 
     def test_a_node_that_trickles_or_sends_nonsense_is_passed_over(self):
         ok = b"HTTP/1.1 200 OK\r\n"
-        answers = [
+        responses = [
             (ok, b"a"),
             (ok + b"\r\n", b" " * 70000),
             (ok + b"Content-Length: 2\r\n\r\n[]",),
             (b"hello\r\n\r\n",),
         ]
-        answers.append((b'HTTP/1.1 421 No\r\nContent-Length: 15\r\n\r\n{"leader":null}',))
-        clients = [self.client([self.bad_node(*answer), *self.urls]) for answer in answers]
-        self.assertEqual(len(set(self.threads.map(self.take, clients))), len(answers))
+        responses.append((b'HTTP/1.1 421 No\r\nContent-Length: 15\r\n\r\n{"leader":null}',))
+        clients = [self.client([self.bad_node(*response), *self.urls]) for response in responses]
+        self.assertEqual(len(set(self.threads.map(self.take, clients))), len(responses))
 
 
 class TlsTests(WithClients):
@@ -107,7 +109,7 @@ class TlsTests(WithClients):
         self.seen = []
 
     def tls_proxy(self, port):
-        """Returns the URL of a proxy that answers in chunks, and leaves the closing of the connection to the
+        """Returns the URL of a proxy that responds in chunks, and leaves the closing of the connection to the
         client.
         """
         seen = self.seen
@@ -119,13 +121,13 @@ class TlsTests(WithClients):
             def forward(self):
                 seen.append(self.path)
                 body = self.rfile.read(int(self.headers["Content-Length"]))
-                status, answer = request(port, self.command, self.path, body, dict(self.headers))
+                status, response = request(port, self.command, self.path, body, dict(self.headers))
                 self.send_response_only(status)
-                if answer:
+                if response:
                     self.send_header("Transfer-Encoding", "chunked")
                 self.end_headers()
-                data = json.dumps(answer or {}).encode()
-                for chunk in (data[:1], data[1:], b"") if answer else ():
+                data = json.dumps(response or {}).encode()
+                for chunk in (data[:1], data[1:], b"") if response else ():
                     self.wfile.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
                 self.rfile.read()
 
@@ -148,16 +150,16 @@ class TlsTests(WithClients):
     def test_no_request_goes_to_a_plain_address(self):
         connections = []
         plain = f"http://127.0.0.1:{self.serve(lambda *connection: connections.append(connection))}"
-        # The second answer ends the search, after the client has had its chance to follow the first.
-        answers = [(421, {"type": "not-leader", "leader": {"client_url": plain}})]
+        # The second response ends the search, after the client has had its chance to follow the first.
+        responses = [(421, {"type": "not-leader", "leader": {"client_url": plain}})]
 
         class Follower(BaseHTTPRequestHandler):
             def do_PUT(self):
                 self.rfile.read(int(self.headers["Content-Length"]))
-                status, answer = answers.pop() if answers else (400, {"type": "enough"})
+                status, response = responses.pop() if responses else (400, {"type": "enough"})
                 self.send_response_only(status)
                 self.end_headers()
-                self.wfile.write(json.dumps(answer).encode())
+                self.wfile.write(json.dumps(response).encode())
 
         url = self.tls_proxy(self.serve(Follower))
         self.assertRaisesRegex(LockError, "enough", self.take, self.client([url], ssl_context=self.trust))

@@ -1,6 +1,6 @@
-"""The answer `shutting-down` leaves the outcome unknown: the cluster may still grant the request.
+"""The response `shutting-down` leaves the outcome unknown: the cluster may still grant the request.
 
-Here a proxy gives that answer in place of a grant.
+Here a proxy gives that response in place of a grant.
 """
 
 from unittest.mock import patch
@@ -13,7 +13,7 @@ from lock_client import LockUnavailable
 SHUTTING_DOWN = (503, {"type": "/problems/shutting-down", "detail": "this member is stopping"})
 
 
-@patch("lock_client.ANSWER_TIME", 4)  # so that a busy machine has the time to send the acquire
+@patch("lock_client.RESPONSE_TIME", 4)  # so that a busy machine has the time to send the acquire
 class ShuttingDownTests(WithClients):
     MEMBERS = (1,)
 

@@ -93,7 +93,7 @@ class SilenceTests(WithClients):
     def test_a_waiter_whose_connection_is_forgotten_gets_the_lock_in_its_turn(self) -> None:
         self.assert_waiter_keeps_its_turn(self.start_firewall(), lambda: self.firewall.forget())
 
-    @patch("lock_client.ANSWER_TIME", 0.25)
+    @patch("lock_client.RESPONSE_TIME", 0.25)
     def test_a_waiter_whose_first_request_is_lost_keeps_its_place_with_three_connections(self) -> None:
         def wait_for_repeats() -> None:
             until(lambda: len(self.firewall.seen(ACQUIRE)) >= 6, "five repeats")

@@ -31,7 +31,7 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if _, err := client.MemberList(ctx); err != nil {
-		log.Fatal("no answer (is etcd running?): ", err)
+		log.Fatal("no response (is etcd running?): ", err)
 	}
 
 	// Without concurrency.WithTTL(5), the session outlives this program by 60 seconds.

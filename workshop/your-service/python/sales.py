@@ -61,7 +61,7 @@ class Shop:
         if not self.safe:
             return self.sell_with_race(buyer, key)
         for _ in range(ATTEMPTS):
-            # The answer always comes from the stored purchase, so each copy of a request gets the same one.
+            # The response always comes from the stored purchase, so each copy of a request gets the same one.
             if (ticket := self.save(buyer, key)) is not None:
                 return ticket
             if self.locks is None:

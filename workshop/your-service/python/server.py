@@ -20,7 +20,7 @@ BODY_BYTES_MAX = 4096
 TEXT_BYTES_MAX = 200
 SEATS_MAX = 1_000_000
 
-Answer = tuple[int, object]
+Response = tuple[int, object]
 
 
 class Server(ThreadingHTTPServer):
@@ -36,12 +36,12 @@ class Routes(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True  # or else the body waits 40 ms after the headers
     timeout = 120  # seconds, for a connection that sends nothing
 
-    def answer(self) -> None:
+    def respond(self) -> None:
         try:
             status, body = self.route()
         except (LockError, StaleGrant, sqlite3.Error) as cause:
             # Never say "failed": a commit may have succeeded, or an earlier request with the same key.
-            print(f"answered 503: {cause}", file=sys.stderr)
+            print(f"responded with 503: {cause}", file=sys.stderr)
             status = 503
             body = {"error": "the outcome is not known; send the same request again"}
         data = json.dumps(body, separators=(",", ":")).encode()
@@ -53,13 +53,13 @@ class Routes(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(data)
 
-    do_GET = do_POST = answer
+    do_GET = do_POST = respond
 
     def handle(self) -> None:
         with suppress(ConnectionError):  # the buyer has disconnected
             super().handle()
 
-    def route(self) -> Answer:
+    def route(self) -> Response:
         length = self.headers.get("Content-Length", "0")
         if "Transfer-Encoding" in self.headers or not length.isdecimal() or int(length) > BODY_BYTES_MAX:
             self.close_connection = True  # the unread body would look like the next request
@@ -79,7 +79,7 @@ class Routes(BaseHTTPRequestHandler):
             return 200, self.server.shop.count()
         return 404, {"error": "the routes are POST /tickets, GET /tickets, POST /cancel and POST /reset"}
 
-    def buy(self, buyer: str, key: str) -> Answer:
+    def buy(self, buyer: str, key: str) -> Response:
         try:
             return 201, {"id": self.server.shop.buy(buyer, key)}
         except SoldOut:
@@ -87,12 +87,12 @@ class Routes(BaseHTTPRequestHandler):
         except Cancelled:
             return 410, {"error": "this purchase was cancelled"}
 
-    def cancel(self, buyer: str, key: str) -> Answer:
+    def cancel(self, buyer: str, key: str) -> Response:
         if self.server.shop.cancel(buyer, key):
             return 200, {"status": "cancelled"}
         return 404, {"error": "this buyer and key have no ticket"}
 
-    def reset(self, seats: object) -> Answer:
+    def reset(self, seats: object) -> Response:
         if type(seats) is not int or not 0 <= seats <= SEATS_MAX:
             return 400, {"error": f'send {{"seats": N}}, with N from 0 to {SEATS_MAX}'}
         self.server.shop.reset(seats)

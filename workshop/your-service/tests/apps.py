@@ -43,13 +43,13 @@ def refusal(error):
 def wsgi(request, start_response):
     body = json.loads(request["wsgi.input"].read() or "{}")
     try:
-        status, answer = (
+        status, response = (
             (201, {"id": shop.buy(body["buyer"], "key")}) if "buyer" in body else other_route(body)
         )
     except (SoldOut, LockError, StaleGrant) as error:
-        status, answer = refusal(error)
+        status, response = refusal(error)
     start_response(f"{status} {HTTPStatus(status).phrase}", [])
-    return [json.dumps(answer).encode()]
+    return [json.dumps(response).encode()]
 
 
 async def buy(buyer):
@@ -69,8 +69,8 @@ async def asgi(scope, receive, send):
         messages.append(await receive())
     body = json.loads(b"".join(message["body"] for message in messages) or "{}")
     try:
-        status, answer = (201, {"id": await buy(body["buyer"])}) if "buyer" in body else other_route(body)
+        status, response = (201, {"id": await buy(body["buyer"])}) if "buyer" in body else other_route(body)
     except (SoldOut, LockError) as error:
-        status, answer = refusal(error)
+        status, response = refusal(error)
     await send({"type": "http.response.start", "status": status})
-    await send({"type": "http.response.body", "body": json.dumps(answer).encode()})
+    await send({"type": "http.response.body", "body": json.dumps(response).encode()})

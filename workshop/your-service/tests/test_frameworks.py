@@ -15,7 +15,7 @@ from test_shops import WithShop
 
 
 class Worker:
-    """The process of a server that answers the requests."""
+    """The process of a server that responds to the requests."""
 
     def __init__(self, server):
         self.log = server.log
@@ -41,7 +41,7 @@ class FrameworkTests(WithShop):
         if worker.id != server.process.pid:
             self.addCleanup(worker.kill)
             self.addCleanup(server.kill)  # runs first, or the master would start a new worker
-        until(lambda: self.count(id), "the first answer")
+        until(lambda: self.count(id), "the first response")
         return worker
 
     def test_each_seat_is_sold_once_with_a_paused_holder_and_a_killed_leader(self):

@@ -54,10 +54,10 @@ class WithShop:
         )
 
     def buy_until_known(self, number):
-        """Repeats a purchase at both instances, as a buyer must after a 503 or without an answer."""
+        """Repeats a purchase at both instances, as a buyer must after a 503 or without a response."""
         instances = iter([1 + number % 2, 2 - number % 2] * 10_000)
         return until(
-            lambda: (answer := self.buy(next(instances), f"buyer {number}"))[0] != 503 and answer,
+            lambda: (response := self.buy(next(instances), f"buyer {number}"))[0] != 503 and response,
             "an outcome",
         )
 
@@ -69,21 +69,21 @@ class WithShop:
         )
 
     def pause_holder(self, instance, buyer):
-        """Returns the pending answer and the token of a purchase that has read the stock, and has not written
+        """Returns the pending response and the token of a purchase that has read the stock, and has not written
         it.
         """
-        answer = self.threads.submit(self.buy, instance, buyer)
+        response = self.threads.submit(self.buy, instance, buyer)
         self.shops[instance].wait_until_paused()
-        return answer, int(
+        return response, int(
             re.search(rf"paused before the write of .{buyer}. with token (\d+)", self.shops[instance].log())[
                 1
             ]
         )
 
-    def resume_and_see_the_refusal(self, answer, token):
+    def resume_and_see_the_refusal(self, response, token):
         self.shops[1].resume()
         refusal = rf"refused the late write of .old. with token {token}\n"
-        until(lambda: re.search(refusal, self.shops[1].log()) or answer.done(), "the late write")
+        until(lambda: re.search(refusal, self.shops[1].log()) or response.done(), "the late write")
         self.assertRegex(self.shops[1].log(), refusal, f"the late write was accepted: {self.count(1)}")
 
     def kill_and_restart_the_leader(self):
@@ -99,12 +99,12 @@ class WithShop:
         early = [self.threads.submit(self.buy_until_known, number) for number in range(15)]
         next(as_completed(early))
         self.members[leader].kill()
-        answers = [
+        responses = [
             *self.threads.map(self.buy_until_known, range(15, 30)),
-            *(answer.result() for answer in early),
+            *(response.result() for response in early),
         ]
-        self.assertEqual(sorted(status for status, _ in answers), [201] * 20 + [409] * 10)
-        self.assertEqual(len({body["id"] for status, body in answers if status == 201}), 20)
+        self.assertEqual(sorted(status for status, _ in responses), [201] * 20 + [409] * 10)
+        self.assertEqual(len({body["id"] for status, body in responses if status == 201}), 20)
         survivor = 2 if self.members[leader] is self.shops[1] else 1
         self.assertEqual(self.count(survivor), {"sold": 20, "free": 0})
         self.assertNotEqual(self.leader(), leader)
@@ -136,8 +136,8 @@ class ShopTests(WithShop):
         self.assertEqual(
             [self.buy(1, "ana")[0], self.buy(1, "bo")[0], self.cancel(1, "bo")[0]], [201, 409, 404]
         )
-        answers = list(self.threads.map(self.cancel, [1, 2] * 5, ["ana"] * 10))
-        self.assertEqual(answers, [(200, {"status": "cancelled"})] * 10)
+        responses = list(self.threads.map(self.cancel, [1, 2] * 5, ["ana"] * 10))
+        self.assertEqual(responses, [(200, {"status": "cancelled"})] * 10)
         self.assertEqual([self.buy(2, "ana")[0], self.buy(2, "bo")[0]], [410, 409])
         self.assertEqual(self.count(), {"sold": 0, "free": 1})
         self.assertEqual(self.buy(2, "bo", "another key")[0], 201)
@@ -182,8 +182,8 @@ class ShopTests(WithShop):
 
     def test_the_same_purchase_gets_the_same_ticket_also_when_sold_out(self):
         self.open_shop(2)
-        answers = list(self.threads.map(self.buy, [1, 2] * 5, ["ana"] * 10))
-        self.assertEqual(answers, [(201, {"id": 1})] * 10)
+        responses = list(self.threads.map(self.buy, [1, 2] * 5, ["ana"] * 10))
+        self.assertEqual(responses, [(201, {"id": 1})] * 10)
         self.assertEqual(self.buy(1, "bo"), (201, {"id": 2}))
         self.assertEqual(self.buy(1, "ana", "another key")[0], 409)
         self.assertEqual(self.buy(2, "ana"), (201, {"id": 1}))
