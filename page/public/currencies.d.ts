@@ -1,4 +1,4 @@
-// The front door writes `/assets/currencies.js` from its table of ISO 4217.
+// The box office writes `/assets/currencies.js` from its table of ISO 4217.
 
 /** The decimal places of each currency that the shop accepts. */
 export const DIGITS: Record<string, number>;

@@ -1,7 +1,7 @@
-// Live updates from the front door.
+// Live updates from the box office.
 //
 // A browser has only six connections to one server. If each tab kept one for its stream, the buttons of six
-// tabs would have none. So all tabs share one stream, which ends with the last tab. The front door then
+// tabs would have none. So all tabs share one stream, which ends with the last tab. The box office then
 // removes this page's faults and scene.
 
 import { freshKey } from "./api.js";

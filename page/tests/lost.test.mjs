@@ -62,7 +62,7 @@ test("every ticket is in the picture", (t) =>
         body: JSON.stringify({ buyer, items: [{ event_id: eventId, quantity: 1 }], card: "card_ok" }),
       });
 
-    await t.test("a round's sale whose response never passes the front door", async () => {
+    await t.test("a round's sale whose response never passes the box office", async () => {
       await stopTheBank();
       const round = { strategy: "none", capacity: 2, buyers: 1, probe: false, retry_storm: false };
       const { event_id: eventId } = await shop.call("POST", "/v1/rounds", round);

@@ -9,7 +9,7 @@ const PURCHASES = "**/v1/purchases";
 const OVERLOADED = { status: 503, headers: { "retry-after": "30" }, json: { type: "/problems/overloaded" } };
 const BUSY = { en: /^The shop is busy. Please wait/, es: /^La tienda está ocupada. Espera/ };
 /** The default of `--answer-within-ms`. */
-const FRONT_DOOR_TIMEOUT_MS = 100_000;
+const BOX_OFFICE_TIMEOUT_MS = 100_000;
 
 /** Runs in the page. Playwright's own request events could arrive after an assertion. */
 function recordPurchases() {
@@ -81,12 +81,12 @@ test("a phone under overload", (t) =>
       await phone.close();
     });
 
-    await t.test("it gives up an attempt only after the front door's timeout", async () => {
+    await t.test("it gives up an attempt only after the box office's timeout", async () => {
       const phone = await buy("en", () => {});
       const isAborted = () => phone.evaluate(() => window.purchases[0].signal.aborted);
-      await phone.clock.runFor(FRONT_DOOR_TIMEOUT_MS);
+      await phone.clock.runFor(BOX_OFFICE_TIMEOUT_MS);
       assert.equal(await isAborted(), false);
-      await phone.clock.runFor(FRONT_DOOR_TIMEOUT_MS);
+      await phone.clock.runFor(BOX_OFFICE_TIMEOUT_MS);
       assert.equal(await isAborted(), true);
     });
   }));

@@ -289,7 +289,7 @@ test("the phones", (t) =>
       const event = { id: "room-raft-lost", name: "Lost", capacity: 1, price, resell_cancelled: true };
       await shop.call("POST", "/v1/events", event);
       await shows(phone, "#stock", "Seats: 1. Sold: 0.");
-      // The phones keep reading a room with a free seat, as they do from the front door's cache.
+      // The phones keep reading a room with a free seat, as they do from the box office's cache.
       const json = await shop.get("/v1/room");
       for (const page of phones) await page.route("**/v1/room", (route) => route.fulfill({ json }));
       const winner = await shop.buy(event.id);
@@ -421,7 +421,7 @@ test("the phones", (t) =>
       const room = await shop.get("/v1/room");
       await shop.call("DELETE", "/v1/stage");
       await shows(phone, "h1", "You have joined");
-      // After a restart, the front door has the last room again, and reports its start as the last clearing.
+      // After a restart, the box office has the last room again, and reports its start as the last clearing.
       await phone.route("**/v1/room", (route) =>
         route.fulfill({ json: { ...room, cleared_at: new Date() } }),
       );

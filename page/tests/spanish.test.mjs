@@ -144,7 +144,7 @@ test("the Spanish page", (t) =>
     );
 
     await t.test("every error of the server has a translation", async () => {
-      // A test of the front door checks that this list has each error that the code can make.
+      // A test of the box office checks that this list has each error that the code can make.
       const names = found(read("../../services/boxoffice/src/domain/problems.md"), /^\| `([a-z-]+)` \|/gm);
       assert(names.length > 90);
       await page.route("**/problem/*", (route) => {

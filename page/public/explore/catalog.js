@@ -19,7 +19,7 @@ import { labelOf, parseName } from "./labels.js";
  * }} Event
  */
 
-/** @type {Event} The front door creates this event with its first purchase, which needs no token. */
+/** @type {Event} The box office creates this event with its first purchase, which needs no token. */
 export const EXAMPLE = {
   id: "example-gala",
   name: "Opening gala",
@@ -62,7 +62,7 @@ export const isListed = ({ id }) => !/^(storm|probe)-/.test(id);
 /** @param {Event} event */
 export const isOfUser = (event) => isListed(event) && !experimentOf(event);
 
-/** @type {(eventId: string) => boolean} The front door, a lab or the load test may have run that round. */
+/** @type {(eventId: string) => boolean} The box office, a lab or the load test may have run that round. */
 export const isOfRound = (eventId) => /^round\d+-/.test(eventId);
 
 /** @param {Event} event Its date is left out if it was created today. */
@@ -72,7 +72,7 @@ export function timeOf(event) {
   return created.toLocaleString(LANGUAGE, { dateStyle: isToday ? undefined : "short", timeStyle: "medium" });
 }
 
-/** @type {() => Promise<Round[]>} The newest first. The front door forgets them when it restarts. */
+/** @type {() => Promise<Round[]>} The newest first. The box office forgets them when it restarts. */
 export const readRounds = async () => (await ask("GET", "/v1/rounds")).body?.rounds ?? [];
 
 /**

@@ -150,7 +150,7 @@ async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
 }
 
 /**
- * The front door sends these buyers, because a browser sends only six requests at a time.
+ * The box office sends these buyers, because a browser sends only six requests at a time.
  * @param {Protection} protection
  * @returns {Promise<Figure>}
  */

@@ -1,6 +1,6 @@
 // Names what an experiment ran, and with which protection.
 //
-// The front door forgets its rounds and scenes, so their settings are stored at the end of the event's name,
+// The box office forgets its rounds and scenes, so their settings are stored at the end of the event's name,
 // as in "Round 1 raft 4f2a: double-click seats=raft charges=none keys=stable".
 
 import { LOCK_ALONE } from "../strategies.js";

@@ -26,7 +26,7 @@ import { succeeded } from "./notice.js";
  *   storm?: { double_charged: number },
  * }} [result]
  * @property {string} [detail]
- * @property {boolean} [wasInterrupted] the front door has forgotten it while it ran
+ * @property {boolean} [wasInterrupted] the box office has forgotten it while it ran
  * @property {import("../verdicts.js").Result} [audit] what the records say about a round without a result
  * @property {string} [next] the second round that `request.then` has started
  */
@@ -44,7 +44,7 @@ const PHASES = {
 };
 
 /**
- * Runs a round to its end, and the second one if `request.then` names one. The front door starts that, so a
+ * Runs a round to its end, and the second one if `request.then` names one. The box office starts that, so a
  * reload does not lose it. Shows a failure in the notice, and returns the last answer.
  * @param {object} request
  * @returns {Promise<{ ok: boolean, status: number, words: string, body?: Round }>}
@@ -62,7 +62,7 @@ export async function play(request) {
     id = answer.body?.next ?? id;
     await sleep(POLL_MS);
     answer = await ask("GET", `/v1/rounds/${id}`);
-    // The stage was cleared, or the front door has restarted.
+    // The stage was cleared, or the box office has restarted.
     if (answer.status === 404) return { ...answer, ok: true };
   }
   // A good end leaves the notice alone, which may be about a later click.

@@ -235,7 +235,7 @@ export function start() {
   for (const action of ["step-first", "step-second", "expire-lock", "lose-reply"]) {
     onPress(button(action), () => enqueue(() => act(action)));
   }
-  // A front door that has restarted has no scene, and no revision yet.
+  // A box office that has restarted has no scene, and no revision yet.
   on("open", () => {
     revision = 0;
   });

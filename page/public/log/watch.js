@@ -26,7 +26,7 @@ import { judgeCluster } from "../verdicts.js";
  */
 
 const TIMEOUT_MS = 3000;
-/** The front door waits 5 seconds for the faults of an instance that does not answer. */
+/** The box office waits 5 seconds for the faults of an instance that does not answer. */
 const FAULTS_TIMEOUT_MS = 6000;
 const LOCKS_TIMEOUT_MS = 1000;
 const LOCKS_MAX = 100;

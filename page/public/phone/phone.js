@@ -72,7 +72,7 @@ async function readRoom() {
   if (!ok) return show();
   now = Date.parse(room.read_at);
   const since = Date.parse(room.event?.created_at);
-  // After a restart, the front door cannot tell whether its last sale has ended. So only the phones that were
+  // After a restart, the box office cannot tell whether its last sale has ended. So only the phones that were
   // still in that sale continue it.
   const isOver = since < Date.parse(room.cleared_at) && room.event.id !== recall("sale");
   if (room.event && !isOver) {
@@ -93,7 +93,7 @@ function show() {
   if (newest > newestShown()) remember("newest shown", newest);
   const asked = currentQuestion();
   const offered = unlessReplaced(sale);
-  // A question needs only the front door.
+  // A question needs only the box office.
   const failure = failures.audience || (!asked && (failures.room || offered?.purchase.failure)) || "";
   say(find("#notice"), failure);
   if (asked) showQuestion(asked, show);

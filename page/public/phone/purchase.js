@@ -14,7 +14,7 @@ import { needsRetry, read, recall, remember } from "./device.js";
 
 const RETRY_MIN_MS = 1000;
 /**
- * Longer than the front door's default timeout of 100 seconds. A phone that gave up earlier would lose its
+ * Longer than the box office's default timeout of 100 seconds. A phone that gave up earlier would lose its
  * place in the admission queue.
  */
 const TIMEOUT_MS = 115_000;

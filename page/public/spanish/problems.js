@@ -25,7 +25,7 @@ export const PROBLEMS = {
   "idempotency-key-invalid": "La clave de compra (Idempotency-Key) no es válida.",
   "unknown-strategy": "No hay una estrategia con ese nombre.",
   "mixed-currencies": "Los eventos tienen monedas distintas. Haz una compra por moneda.",
-  // the front door
+  // the box office
   "records-damaged": "Hay registros dañados, y podrían ocultar un cobro.",
   "lock-cluster-unavailable": "Ningún miembro del clúster de bloqueo pudo responder.",
   // holds and payments

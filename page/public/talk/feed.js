@@ -1,6 +1,6 @@
 // What the shop reports by itself: its parts, the phones, and each sale.
 //
-// The talk does not share the stream of the other tabs (`live.js`). The front door ends a page's faults when
+// The talk does not share the stream of the other tabs (`live.js`). The box office ends a page's faults when
 // its stream closes, so those of the talk end with the talk's own tab.
 
 import { freshKey } from "../api.js";
@@ -25,7 +25,7 @@ export function setPage(name) {
 /** Several times the sales of one beat. */
 const SALES_MAX = 1000;
 /**
- * After a reconnection, the front door sends sales again. After a restart it has forgotten them, so the tab
+ * After a reconnection, the box office sends sales again. After a restart it has forgotten them, so the tab
  * stores them like its slide.
  * @type {Map<string, Sale>}
  */

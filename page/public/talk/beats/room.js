@@ -19,7 +19,7 @@ const DELAYED = "inventory.critical-section";
 const ALONE = "Only one phone was fast enough. Count down, and tap together.";
 
 /**
- * The front door takes the strategy from the event's id.
+ * The box office takes the strategy from the event's id.
  * @type {(shop: Shop, strategy: string) => Promise<Side>}
  */
 async function open(shop, strategy) {
