@@ -179,11 +179,11 @@ function finished(setup, column, { step, token, available, version, is_used: isU
 }
 
 /**
- * Returns the answer that the buyer got.
+ * Returns the response that the buyer got.
  * @param {Column} column
  * @returns {string}
  */
-export function describeAnswer({ answer, started }) {
+export function describeResponse({ answer, started }) {
   if (answer === "ticket") return t(started === STEPS.length ? "Gets a ticket" : "Gets the same ticket");
   if (answer === "sold-out") return t("Sold out");
   if (answer === "purchase-in-progress") return t("Already in progress");

@@ -29,7 +29,7 @@ export const isSafe = (strategy) => !STRATEGIES.some((it) => it.name === strateg
 /** @type {(strategy: string) => number} The left half (0) shows the race, and the right half its fix. */
 export const halfOf = (strategy) => (isSafe(strategy) || strategy === LOCK_ALONE ? 1 : 0);
 
-/** @returns {Promise<string[] | undefined>} the strategies that have a server, if the shop answers */
+/** @returns {Promise<string[] | undefined>} the strategies that have a server, if the shop responds */
 export async function offeredStrategies() {
   const { ok, body } = await ask("GET", "/v1/strategies");
   return ok ? body.strategies : undefined;

@@ -1,6 +1,6 @@
 // Keeps a connection to `/v1/stream`. This file is also the shared worker that does so for all tabs.
 //
-// Some proxies forward an answer only when it is complete, or when their buffer is full. So if the stream is
+// Some proxies forward a response only when it is complete, or when their buffer is full. So if the stream is
 // silent, the page also asks for a short stream, which ends after half a second. If that one arrives first,
 // the page continues with short streams.
 
@@ -92,7 +92,7 @@ class Connection {
     ];
   }
 
-  /** The browser would not reconnect after an answer such as 503. */
+  /** The browser would not reconnect after a response such as 503. */
   #fail() {
     this.close();
     this.#timers = [setTimeout(() => connect(this.page, this.deliver), RETRY_MS)];

@@ -22,7 +22,7 @@
 /**
  * Says whether the lock cluster can grant a lock.
  * @param {Cluster} cluster
- * @param {number[]} cut the nodes that are isolated or do not answer. The leader needs seconds to notice
+ * @param {number[]} cut the nodes that are isolated or do not respond. The leader needs seconds to notice
  *   that.
  * @returns {Majority}
  */
@@ -94,7 +94,7 @@ export function sideBySide(sales, sideOf) {
 }
 
 /**
- * @typedef {object} Room the answer to `GET /v1/room`
+ * @typedef {object} Room the response to `GET /v1/room`
  * @property {Record<"capacity" | "available" | "held" | "sold" | "returned", number>} event
  * @property {string} read_at
  * @property {boolean} is_protected

@@ -99,7 +99,7 @@ test("buying by hand, the locks and the audit", (t) =>
         ["atomic", shown],
       );
       assert.notEqual((await sentBy(again)).headers()["idempotency-key"], shown);
-      await page.locator("#answers li").nth(1).waitFor();
+      await page.locator("#responses li").nth(1).waitFor();
       await shop.audit(eventId);
       await shows(page, "#ticket h3", /declined|No ticket$/);
 
@@ -118,12 +118,12 @@ test("buying by hand, the locks and the audit", (t) =>
       }
       await field("card").selectOption("card_ok");
       await press(page, "Send 3 at once");
-      await page.locator("#answers li").nth(4).waitFor();
+      await page.locator("#responses li").nth(4).waitFor();
       // A slow shop answers 202 or 503 at first.
       await eventually(async () => {
         await (await sentBy("Buy")).response();
         assert.match(
-          await page.textContent("#answers"),
+          await page.textContent("#responses"),
           /201 · the same purchase[^:]*replayedTickets: 2 · €100\.00/,
         );
       });
@@ -144,7 +144,7 @@ test("buying by hand, the locks and the audit", (t) =>
         };
         await page.route("**/v1/purchases", addWait, { times: 1 });
         await press(page, "Buy");
-        await shows(page, "#answers li:first-child p", words);
+        await shows(page, "#responses li:first-child p", words);
       }
     });
 
@@ -155,7 +155,7 @@ test("buying by hand, the locks and the audit", (t) =>
       await shows(visitor, "#stock-sold", 3);
       await visitor.selectOption("#buy .strategies", "none");
       await press(visitor, "Buy");
-      await shows(visitor, "#answers [data-look=bad]", /^401.*presenter/);
+      await shows(visitor, "#responses [data-look=bad]", /^401.*presenter/);
       await visitor.click("#create-box summary");
       await press(visitor, "Create the event");
       await shows(visitor, "#event-notice", /presenter/);
@@ -355,11 +355,11 @@ test("buying by hand, the locks and the audit", (t) =>
       await openInBuy("encore");
       await press(page, "Buy");
       await page.click("#buy-again");
-      await shows(page, "#answers .status", /^20. · bought\|20. · bought$/);
+      await shows(page, "#responses .status", /^20. · bought\|20. · bought$/);
       await page.selectOption("#events", "newer-99");
-      await shows(page, "#answers li, #ticket h3, .ticket", []);
+      await shows(page, "#responses li, #ticket h3, .ticket", []);
       await page.selectOption("#events", "encore");
-      await shows(page, "#answers button, .ticket [translate=no]", ["Ana", "Cancel", "Cancel"]);
+      await shows(page, "#responses button, .ticket [translate=no]", ["Ana", "Cancel", "Cancel"]);
       await shop.audit("encore");
       await button(page, "Cancel").first().click();
       await shows(page, "#ticket h3", "Your purchase was cancelled.");
@@ -384,7 +384,7 @@ test("buying by hand, the locks and the audit", (t) =>
       await button(page, "Cancel").first().click();
       await shop.call("DELETE", "/v1/faults/gateway.before-charge");
       await shows(page, "#ticket :is(h3, p)", ["Your purchase was cancelled.", "Nothing was charged."]);
-      await shows(page, "#answers .status", /· cancelled/);
+      await shows(page, "#responses .status", /· cancelled/);
     });
 
     await t.test("a series of presses creates one order or one event", async () => {
@@ -427,7 +427,7 @@ test("buying by hand, the locks and the audit", (t) =>
         await press(page, buy);
         await shows(page, ".ticket [translate=no]", "Ana María");
         await page.click("#buy-again");
-        await shows(page, "#ticket h3, #answers li:first-child p", [limit, limit]);
+        await shows(page, "#ticket h3, #responses li:first-child p", [limit, limit]);
         await page.click("#create-box summary");
         assert.equal(await refusalOf("name", " "), empty);
         assert.match(await refusalOf("name", "票".repeat(67)), long);

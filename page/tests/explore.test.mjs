@@ -218,7 +218,7 @@ test("Explore", (t) =>
           ...size,
         };
         const { event_id: eventId } = await shop.call("POST", "/v1/rounds", round);
-        await shows(page, ".in-progress .status", /requests have an answer/);
+        await shows(page, ".in-progress .status", /requests have a response/);
         await eventually(async () => assert((await shop.get(`/v1/events/${eventId}`)).held));
         shop.program.kill("SIGKILL");
         await shop.ended;

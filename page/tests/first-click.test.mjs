@@ -158,7 +158,7 @@ test("the first click", (t) =>
         await page.evaluate(() => location.assign("#sale"));
         await shows(page, "#events", /^Opening gala/);
         await press(page, "Buy");
-        await shows(page, "#answers li", /^20/);
+        await shows(page, "#responses li", /^20/);
         await page.goBack();
 
         await openTab(page, "Why does it happen?");

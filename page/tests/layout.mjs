@@ -97,7 +97,7 @@ function findFaults() {
     if (
       !data.trim() ||
       !element.checkVisibility() ||
-      element.closest(".sr, svg, option, #answers li + li, #score-rows tr:nth-child(n + 4)")
+      element.closest(".sr, svg, option, #responses li + li, #score-rows tr:nth-child(n + 4)")
     ) {
       continue;
     }

@@ -42,7 +42,7 @@ test("the outcomes in Explore", (t) =>
       await page.selectOption("[name=card]", "card_slow");
       await button(page, "Buy").focus();
       const key = await page.textContent("#key");
-      // The shop gets the request, but the page gets no answer.
+      // The shop gets the request, but the page gets no response.
       await page.route("**/v1/purchases", (route) => route.fetch(), { times: 1 });
       await press(page, "Buy");
       await shows(page, "#stock-available", 4);
@@ -51,7 +51,7 @@ test("the outcomes in Explore", (t) =>
       await shop.audit("opera");
       await press(page, "Buy");
       await shows(page, "#repeated", /^3 requests, one purchase/);
-      await shows(page, "#answers li", /^201 · the same purchase/);
+      await shows(page, "#responses li", /^201 · the same purchase/);
       await page.goto("/explore#sale");
       await showsInBoth(page, "reloaded", "#key, .ticket b", [key, "Seat 1"], [key, "Asiento 1"]);
       const { sold, charged } = await shop.audit("opera");
@@ -93,12 +93,12 @@ test("the outcomes in Explore", (t) =>
         route.fulfill({ status: 503, headers: { "retry-after": "1" }, json });
       const refuse = unavailable({ type: "/problems/lock-unavailable", detail: "nothing was done" });
       const unknown = /^No ticket yetThe result is not known/;
-      const answers = page.locator("#answers li");
-      async function buy(name, answer) {
-        const count = await answers.count();
-        await page.route("**/v1/purchases", answer, { times: 1 });
+      const responses = page.locator("#responses li");
+      async function buy(name, response) {
+        const count = await responses.count();
+        await page.route("**/v1/purchases", response, { times: 1 });
         await press(page, name);
-        await answers.nth(count).waitFor();
+        await responses.nth(count).waitFor();
       }
       for (const first of [
         (route) => route.abort(),
@@ -109,7 +109,7 @@ test("the outcomes in Explore", (t) =>
         unavailable({ error: "upstream timed out" }),
         (route) => route.fulfill({ status: 408 }),
       ]) {
-        await buy((await answers.count()) ? "Buy again, as a new order" : "Buy", first);
+        await buy((await responses.count()) ? "Buy again, as a new order" : "Buy", first);
         await shows(page, "#ticket", unknown);
         await buy("Buy", refuse);
         await shows(page, "#ticket", unknown);
@@ -121,7 +121,7 @@ test("the outcomes in Explore", (t) =>
       await page.reload();
       await shows(page, "#ticket", unknown);
 
-      const count = await answers.count();
+      const count = await responses.count();
       await page.click("#buy-again");
       await showsInBoth(
         page,
@@ -131,7 +131,7 @@ test("the outcomes in Explore", (t) =>
         "La tienda no aceptó el pedido y no cobró nada.",
       );
       // The link to Spanish has reloaded the page, which must not repeat a refused order.
-      assert.equal(await answers.count(), count + 1);
+      assert.equal(await responses.count(), count + 1);
     });
 
     await inBuy("a wrong stock is explained, and the lock is not blamed", "tango", 100, async (page) => {
@@ -162,7 +162,7 @@ test("the outcomes in Explore", (t) =>
       await showsInBoth(
         page,
         "cancelled",
-        "#ticket, #answers [data-look=unsure] .status",
+        "#ticket, #responses [data-look=unsure] .status",
         /expired, so no money was taken.*\|201 · bought, then cancelled$/,
         /no se cobró nada.*\|201 · comprado y luego cancelado$/,
       );
@@ -171,7 +171,7 @@ test("the outcomes in Explore", (t) =>
 
     await inBuy("each row shows the current state of its purchase", "rumba", 5, async (page) => {
       const states = (...expected) =>
-        shows(page, "#answers .status", new RegExp(`^20. · ${expected.join("\\|20. · ")}$`));
+        shows(page, "#responses .status", new RegExp(`^20. · ${expected.join("\\|20. · ")}$`));
       const [response] = await Promise.all([page.waitForResponse("**/v1/purchases"), press(page, "Buy")]);
       await page.click("#buy-again");
       await states("bought", "bought");
@@ -184,11 +184,11 @@ test("the outcomes in Explore", (t) =>
     await inBuy("each purchase has its id and a button that cancels it", "samba", 5, async (page) => {
       await press(page, "Buy");
       await page.click("#buy-again");
-      await shows(page, "#answers .status", /^20. · bought\|20. · bought$/);
-      await shows(page, "#answers button", ["Cancel", "Cancel"]);
-      const ids = await page.locator("#answers code").allTextContents();
+      await shows(page, "#responses .status", /^20. · bought\|20. · bought$/);
+      await shows(page, "#responses button", ["Cancel", "Cancel"]);
+      const ids = await page.locator("#responses code").allTextContents();
       await button(page, "Cancel").last().click();
-      await showsInBoth(page, "cancel", "#answers button", "Cancel", "Cancelar");
+      await showsInBoth(page, "cancel", "#responses button", "Cancel", "Cancelar");
       const purchases = await Promise.all(ids.map((id) => shop.get(`/v1/purchases/${id}`)));
       assert.deepEqual(
         purchases.map(({ status }) => status),
@@ -233,7 +233,7 @@ test("the outcomes in Explore", (t) =>
       await shows(page, ".ticket [translate=no]", "Ben");
       for (const event of ["opera", "bolero"]) await page.selectOption("#events", event);
       await press(page, "Send again");
-      await shows(page, "#answers li:last-child .status", "no answer · the same purchase");
+      await shows(page, "#responses li:last-child .status", "no answer · the same purchase");
       assert.equal((await shop.audit("bolero")).charged, 2);
     });
 
@@ -241,7 +241,7 @@ test("the outcomes in Explore", (t) =>
       const cut = async (route) => route.fulfill({ response: await route.fetch(), body: '{"id' });
       await page.route("**/v1/purchases", cut, { times: 1 });
       await press(page, "Buy");
-      await shows(page, "#answers .status", "no answer");
+      await shows(page, "#responses .status", "no answer");
       await page.fill("[name=buyer]", "Ben");
       await press(page, "Buy");
       await shows(page, ".ticket [translate=no]", "Ana");
@@ -251,7 +251,7 @@ test("the outcomes in Explore", (t) =>
       await page.selectOption("#buy [name=strategy]", "none");
       await loseResponse(page, "Buy");
       await press(page, "Buy");
-      await shows(page, "#answers li:last-child .status", "no answer");
+      await shows(page, "#responses li:last-child .status", "no answer");
       await showsInBoth(page, "unseen", "#repeated", /can buy more than once/, /más de una vez/);
     });
 
@@ -275,7 +275,7 @@ test("the outcomes in Explore", (t) =>
       await showsInBoth(
         page,
         "too-few-seats",
-        "#ticket :is(h3, p), #answers .status",
+        "#ticket :is(h3, p), #responses .status",
         [
           "Not enough seats",
           "You asked for 4 seats, but only 3 were free. Order fewer tickets.",
@@ -343,7 +343,7 @@ test("the outcomes in Explore", (t) =>
       await page.fill("#send [name=buyers]", "3");
       await shop.call("PUT", BANK, { effect: "error=503" });
       await press(page, "Send the buyers");
-      await shows(page, ".lane .status", /requests have an answer/);
+      await shows(page, ".lane .status", /requests have a response/);
       await openTab(page, "Money");
       // The notice must not reach its time limit, however long the rounds take.
       await page.evaluate(() => {

@@ -187,7 +187,7 @@ test("the Spanish page", (t) =>
         ["Comprar otra vez, como pedido nuevo", /^409.*No quedan/],
       ]) {
         await press(page, name);
-        await shows(page, "#answers li", words);
+        await shows(page, "#responses li", words);
       }
       await shop.audit("gala");
       await openTab(page, "Auditoría");

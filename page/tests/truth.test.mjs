@@ -36,7 +36,7 @@ test("what the page claims", (t) =>
         await sendBuyers(page);
         const restart = await stopTheBank();
         await press(page, "Send the buyers");
-        await shows(page, ".lane .status", /requests have an answer/);
+        await shows(page, ".lane .status", /requests have a response/);
         await page.reload();
         await shows(page, "#score-rows th", ["none", "raft-unfenced", "none"]);
         await shows(page, ".lane[aria-label=raft-unfenced] :is(.count, .status)", [
@@ -101,7 +101,7 @@ test("what the page claims", (t) =>
         await openTab(page, "Seats");
         const restart = await stopTheBank();
         await press(page, "Send the buyers");
-        await shows(page, ".lane .status", /requests have an answer/);
+        await shows(page, ".lane .status", /requests have a response/);
         await press(page, "Clear");
         for (const view of ["Money", "Seats"]) {
           await openTab(page, view);

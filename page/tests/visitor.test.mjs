@@ -265,12 +265,12 @@ test("a visitor's clicks in Explore", (t) =>
         await openTab(page, "Buy");
         await page.route("**/v1/purchases", (route) => route.abort(), { times: 1 });
         await press(page, AGAIN);
-        await shows(page, "#answers li", /^no answer/);
+        await shows(page, "#responses li", /^no answer/);
         const key = await page.textContent("#key");
         await page.selectOption("#buy .strategies", "atomic");
         assert.equal(await page.textContent("#key"), key);
         await press(page, "Buy");
-        await shows(page, "#answers li", /^201/);
+        await shows(page, "#responses li", /^201/);
         await page.selectOption("#buy .strategies", "none");
         await whileSlow(shop, "checkout", "1s", async () => {
           await press(page, "Send 3 at once");
@@ -285,7 +285,7 @@ test("a visitor's clicks in Explore", (t) =>
       await press(page, "Buy");
       await shows(page, "#ticket h3", "Your purchase was cancelled.");
       await press(page, "Clear");
-      await shows(page, "#ticket, #answers li", []);
+      await shows(page, "#ticket, #responses li", []);
     });
 
     await t.test("Raft log does not isolate a second leader, and its sale hides no damage", async () => {

@@ -110,15 +110,15 @@ async function read() {
   const { events } = list;
   // Half a round could pass, so an experiment gets no verdict before its end.
   const subjects = await findSubjects(events, rounds, isRunning);
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     subjects.map(({ id }) => ask("GET", `/v1/audit/${encodeURIComponent(id)}`)),
   );
   if (reading !== newest) return;
 
-  const failure = answers.find(({ ok, status }) => !ok && status !== 404 && status !== 400);
+  const failure = responses.find(({ ok, status }) => !ok && status !== 404 && status !== 400);
   if (failure) return showState(failure);
   // A mistyped id is reported only while it is the user's question.
-  if (answers.some(({ ok }, at) => !ok && subjects[at].id === opened)) {
+  if (responses.some(({ ok }, at) => !ok && subjects[at].id === opened)) {
     succeeded({ ok: false, status: 404, words: t("No event has the id “{0}”.", opened) });
     own = listedOwn;
     opened = "";
@@ -126,7 +126,7 @@ async function read() {
   }
   listedOwn = own;
   const readAt = new Date().toLocaleTimeString(LANGUAGE);
-  const audits = answers.flatMap(({ ok, body }, at) => {
+  const audits = responses.flatMap(({ ok, body }, at) => {
     if (!ok) return [];
     const { id, event } = subjects[at];
     const name = event ? titleOf(event, body) : id;
@@ -165,7 +165,7 @@ async function findSubjects(events, rounds, isRunning) {
   if (!id || sides.some((side) => side.id === id)) return sides;
   const { ok, body } = await readEvent(id, TIMEOUT_MS);
   if (ok && body === EXAMPLE) return sides;
-  // The audit also answers while inventory is down.
+  // The audit also responds while inventory is down.
   return [...sides, ok ? subjectOf(body) : { id, time: "" }];
 }
 

@@ -1,5 +1,5 @@
 // The view "Buy": sends purchases by hand, with any card and strategy. Shows the ticket, the event's
-// seats, and each answer with the current state of its purchase.
+// seats, and each response with the current state of its purchase.
 
 import { ask, slug } from "../api.js";
 import { make, ms, say } from "../dom.js";
@@ -15,7 +15,7 @@ import { onSubmit, readName } from "./forms.js";
 import { succeeded } from "./notice.js";
 import { Order, drawOutcome, hasTooFewSeats, isOpen, whyRefused } from "./order.js";
 
-/** @typedef {import("./order.js").Answer} Answer */
+/** @typedef {import("./order.js").ShopResponse} ShopResponse */
 
 const ORDERS_MAX = 20;
 const BUYER_BYTES_MAX = 128;
@@ -38,7 +38,7 @@ let orders = Order.recall();
 let carried = [];
 /** The next new order. The form shows its key before it is sent. */
 let draft = new Order();
-/** @type {Map<Answer, HTMLElement>} A row stays in place, because a replaced button loses clicks. */
+/** @type {Map<ShopResponse, HTMLElement>} A row stays in place, because a replaced button loses clicks. */
 const rows = new Map();
 let refreshes = 0;
 let scrollTimer = 0;
@@ -61,7 +61,7 @@ export function start() {
   whileShown(find("#sale"), REFRESH_MS, async () => menu.value && refresh());
 }
 
-/** Removes the ticket and the answers, but no unresolved order. The last order stays with those. */
+/** Removes the ticket and the responses, but no unresolved order. The last order stays with those. */
 export function clear() {
   const kept = orders.filter((order) => order.isUnresolved || order === orders.at(-1));
   orders = kept.some((order) => order.isUnresolved) ? kept : [];
@@ -133,8 +133,8 @@ function sendRequest(order) {
 
 /** @type {(order: Order, id: string) => Promise<void>} */
 async function cancel(order, id) {
-  const answer = await ask("POST", `/v1/purchases/${id}/cancel`);
-  if (succeeded(answer)) await readPurchase(order, id);
+  const response = await ask("POST", `/v1/purchases/${id}/cancel`);
+  if (succeeded(response)) await readPurchase(order, id);
   draw();
 }
 
@@ -154,38 +154,38 @@ function draw() {
   fill(find("#ticket"), last ? [drawOutcome(last)] : []);
   const warning = t("Until this order has a result, “Buy” repeats it without your changes.");
   say(find("#repeated"), last?.isUnresolved && !isInForm(last) ? warning : (last?.explain() ?? ""));
-  find("#no-answers").hidden = Boolean(last);
-  for (const order of shown) for (const answer of order.answers) drawRow(order, answer);
-  for (const [answer, row] of rows) {
-    if (shown.some(({ answers }) => answers.includes(answer))) continue;
+  find("#no-responses").hidden = Boolean(last);
+  for (const order of shown) for (const response of order.responses) drawRow(order, response);
+  for (const [response, row] of rows) {
+    if (shown.some(({ responses }) => responses.includes(response))) continue;
     row.remove();
-    rows.delete(answer);
+    rows.delete(response);
   }
 }
 
-/** @type {(order: Order, answer: Answer) => void} A stored answer stays 201, so the record decides. */
-function drawRow(order, answer) {
-  const row = rows.get(answer) ?? make("li");
-  if (!rows.has(answer)) find("#answers").prepend(row);
-  rows.set(answer, row);
+/** @type {(order: Order, response: ShopResponse) => void} A stored response stays 201, so the record decides. */
+function drawRow(order, response) {
+  const row = rows.get(response) ?? make("li");
+  if (!rows.has(response)) find("#responses").prepend(row);
+  rows.set(response, row);
   // The other requests of an order can tell what has become of an open one.
   const id =
-    answer.body?.id ?? (isOpen(answer) && !order.mayHaveUnseenPurchase ? order.purchaseId : undefined);
-  const status = id && (order.purchases[id]?.status ?? (answer.status === 201 ? "completed" : "pending"));
-  const rejected = hasTooFewSeats(answer) ? t("not enough seats") : t("no ticket");
-  const isStopped = (order.purchases[id]?.reason ?? slug(answer)) === "purchase-cancelled";
-  const withoutRecord = isOpen(answer) ? ["unsure"] : ["bad", rejected];
+    response.body?.id ?? (isOpen(response) && !order.mayHaveUnseenPurchase ? order.purchaseId : undefined);
+  const status = id && (order.purchases[id]?.status ?? (response.status === 201 ? "completed" : "pending"));
+  const rejected = hasTooFewSeats(response) ? t("not enough seats") : t("no ticket");
+  const isStopped = (order.purchases[id]?.reason ?? slug(response)) === "purchase-cancelled";
+  const withoutRecord = isOpen(response) ? ["unsure"] : ["bad", rejected];
   const [look, state] = STATUSES[isStopped ? "stopped" : status] ?? withoutRecord;
-  const isRepeated = status === "completed" && (answer.replayed || !answer.ok);
-  const heading = [answer.status || t("no answer"), isRepeated ? t("the same purchase") : state];
+  const isRepeated = status === "completed" && (response.replayed || !response.ok);
+  const heading = [response.status || t("no answer"), isRepeated ? t("the same purchase") : state];
   const canCancel = status === "completed" || status === "pending";
-  const canRetry = isOpen(answer) && order.isUnknown && order !== lastOrder();
+  const canRetry = isOpen(response) && order.isUnknown && order !== lastOrder();
   row.dataset.look = look;
   fill(row, [
-    make("b", { class: "status", title: slug(answer) }, heading.filter(Boolean).join(" · ")),
+    make("b", { class: "status", title: slug(response) }, heading.filter(Boolean).join(" · ")),
     make("small", {}, `${t("purchase key {0}", order.key.slice(0, 6))}… · ${order.fields.strategy}`),
-    answer.replayed ? make("b", {}, t("replayed")) : make("small", {}, ms(answer.ms)),
-    make("p", {}, describe(order, answer)),
+    response.replayed ? make("b", {}, t("replayed")) : make("small", {}, ms(response.ms)),
+    make("p", {}, describe(order, response)),
     ...(id
       ? [make("small", { class: "id" }, t("Purchase id"), " ", make("code", { translate: "no" }, id))]
       : []),
@@ -199,21 +199,21 @@ function rowButton(label, action) {
   const button = make("button", { type: "button" }, label);
   button.addEventListener("click", () => {
     // The button is about to disappear, and would take the keyboard's focus with it.
-    find("#answers").focus({ preventScroll: true });
+    find("#responses").focus({ preventScroll: true });
     action();
   });
   return button;
 }
 
-/** @type {(order: Order, answer: Answer) => string} */
-function describe(order, answer) {
-  const { ok, status, body, servedBy } = answer;
+/** @type {(order: Order, response: ShopResponse) => string} */
+function describe(order, response) {
+  const { ok, status, body, servedBy } = response;
   if (status === 0) return t(order.isUnknown ? "The result is not known." : "This request got no response.");
-  if (status === 202) return t("The purchase was still in progress when the shop answered.");
+  if (status === 202) return t("The purchase was still in progress when the shop responded.");
   if (slug({ body }) === "purchase-in-progress") {
     return t("Another request with this key was still running, so this one has bought nothing.");
   }
-  if (!ok || !body) return whyRefused(answer);
+  if (!ok || !body) return whyRefused(response);
   const waited = body.timings && t("{0} ms waiting for locks", body.timings.lock_wait_ms.toFixed(1));
   const queuedMs = body.timings?.admission_wait_ms;
   const queued = queuedMs >= 1 && t("{0} ms in the admission queue", queuedMs.toFixed(1));
@@ -229,7 +229,7 @@ function describe(order, answer) {
 }
 
 /**
- * Also reads the purchases, because the shop can complete or cancel them after its answer. The earlier ones
+ * Also reads the purchases, because the shop can complete or cancel them after its response. The earlier ones
  * take turns, so that a long list sends no more requests than a short one.
  */
 async function refresh() {
@@ -253,11 +253,11 @@ async function refresh() {
 
 /** @type {(order: Order, id: string) => Promise<void>} */
 async function readPurchase(order, id) {
-  const answer = await ask("GET", `/v1/purchases/${id}`, { timeoutMs: TIMEOUT_MS });
+  const response = await ask("GET", `/v1/purchases/${id}`, { timeoutMs: TIMEOUT_MS });
   // A slow read must not undo a cancellation that a later one has seen.
-  if (answer.body?.id === id && order.changeableIds.includes(id)) order.purchases[id] = answer.body;
+  if (response.body?.id === id && order.changeableIds.includes(id)) order.purchases[id] = response.body;
   // The shop's databases are newer than this order, and so than the ones before it.
-  if (slug(answer) === "purchase-not-found" && !order.isUnresolved) {
+  if (slug(response) === "purchase-not-found" && !order.isUnresolved) {
     orders = orders.slice(orders.indexOf(order) + 1);
   }
 }

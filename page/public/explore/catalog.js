@@ -84,10 +84,10 @@ export const readRounds = async () => (await ask("GET", "/v1/rounds")).body?.rou
 export async function readEvent(id, timeoutMs) {
   if (id !== EXAMPLE.id) return ask("GET", `/v1/events/${encodeURIComponent(id)}`, { timeoutMs });
   // Unlike the event's own route, the list does not fill the browser's console with the error 404.
-  const answer = await ask("GET", `/v1/events?prefix=${id}`, { timeoutMs });
+  const response = await ask("GET", `/v1/events?prefix=${id}`, { timeoutMs });
   /** @type {Event[]} */
-  const found = answer.body?.events ?? [];
-  return { ...answer, body: found.find((event) => event.id === id) ?? EXAMPLE };
+  const found = response.body?.events ?? [];
+  return { ...response, body: found.find((event) => event.id === id) ?? EXAMPLE };
 }
 
 /**

@@ -135,7 +135,7 @@ async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
   if (!succeeded(await ask("POST", "/v1/events", { body: event }))) return "unknown";
   const times = [];
   while (times.length < ONE_BY_ONE) {
-    const answer = await ask("POST", "/v1/purchases", {
+    const response = await ask("POST", "/v1/purchases", {
       headers: {
         "idempotency-key": freshKey(),
         "lock-strategy": strategy,
@@ -143,8 +143,8 @@ async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
       },
       body: { buyer: "Ana", items: [{ event_id: event.id, quantity: 1 }], card: "card_ok" },
     });
-    if (!succeeded(answer) || answer.status !== 201) return "unknown";
-    times.push(answer.ms);
+    if (!succeeded(response) || response.status !== 201) return "unknown";
+    times.push(response.ms);
   }
   return Math.min(...times);
 }
@@ -155,8 +155,8 @@ async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
  * @returns {Promise<Figure>}
  */
 async function salesPerSecond(protection) {
-  const answer = await play({ ...protection, capacity: AT_ONCE, buyers: AT_ONCE });
-  const result = answer.body?.result;
+  const response = await play({ ...protection, capacity: AT_ONCE, buyers: AT_ONCE });
+  const result = response.body?.result;
   return lookOf(result) === "good" && result?.sold === AT_ONCE ? result.purchases_per_s : "unknown";
 }
 

@@ -115,13 +115,13 @@ async function create({ capacity, price, currency, max_per_buyer: limit, resell_
     max_per_buyer: Number(limit) || undefined,
     resell_cancelled: Boolean(resells),
   };
-  const answer = await ask("POST", "/v1/events", {
+  const response = await ask("POST", "/v1/events", {
     body: { id: newId, name, price: { amount_minor: minor, currency }, ...rules },
   });
-  // Without a clear answer, the event may exist. Then the next try must use the same id.
-  if (answer.status > 0 && answer.status < 500) newId = freshKey();
-  if (answer.ok) choose(answer.body);
-  else sayWhy(find("#event-notice"), answer);
+  // Without a clear response, the event may exist. Then the next try must use the same id.
+  if (response.status > 0 && response.status < 500) newId = freshKey();
+  if (response.ok) choose(response.body);
+  else sayWhy(find("#event-notice"), response);
 }
 
 /** @param {Event} event */

@@ -81,15 +81,15 @@ async function createEvent() {
  * @returns {Promise<string>} what has happened
  */
 async function buy(buyer, eventId, chargeStrategy, cleared) {
-  const answer = await ask("POST", "/v1/purchases", {
+  const response = await ask("POST", "/v1/purchases", {
     headers: { "idempotency-key": freshKey(), "lock-strategy": "raft", "charge-strategy": chargeStrategy },
     body: { buyer, items: [{ event_id: eventId, quantity: 1 }], card: "card_ok" },
   });
-  if (!cleared.aborted) succeeded(answer);
-  if (isOpen(answer)) return t("{0}’s result was unknown after {1}.", buyer, ms(answer.ms));
+  if (!cleared.aborted) succeeded(response);
+  if (isOpen(response)) return t("{0}’s result was unknown after {1}.", buyer, ms(response.ms));
   return t(
-    answer.status === 201 ? "{0} got a ticket after {1}." : "{0} had no ticket after {1}.",
+    response.status === 201 ? "{0} got a ticket after {1}." : "{0} had no ticket after {1}.",
     buyer,
-    ms(answer.ms),
+    ms(response.ms),
   );
 }

@@ -29,7 +29,7 @@ const WIDE_REM = 52;
 const watch = new LogWatch();
 /** @type {View | undefined} */
 let shown;
-/** @type {number[]} The nodes that did not answer the last reading. */
+/** @type {number[]} The nodes that did not respond to the last reading. */
 let silent = [];
 /** Stops the story of a sale. */
 let story = new AbortController();

@@ -20,13 +20,13 @@ const asking = new Map();
 
 /**
  * Shows why a request has failed, or removes the last notice if it has succeeded. Returns whether it has.
- * @param {{ ok: boolean, status: number, words: string }} answer
+ * @param {{ ok: boolean, status: number, words: string }} response
  */
-export function succeeded(answer) {
-  const { ok, status, words } = answer;
+export function succeeded(response) {
+  const { ok, status, words } = response;
   if (ok) dismiss();
   else {
-    show(words, status === 0 ? "connection" : status >= 500 ? "outage" : (CAUSES[slug(answer)] ?? "other"));
+    show(words, status === 0 ? "connection" : status >= 500 ? "outage" : (CAUSES[slug(response)] ?? "other"));
   }
   return ok;
 }
@@ -42,14 +42,14 @@ export function dismiss(ended) {
 /**
  * Shows in another place than the notice why a request has failed.
  * @param {HTMLElement} element
- * @param {{ status: number, words: string }} answer
+ * @param {{ status: number, words: string }} response
  */
 export function sayWhy(element, { status, words }) {
   say(element, words);
   if (status === 0) asking.set(element, words);
 }
 
-/** Stops asking whether the shop is running: it has just answered. */
+/** Stops asking whether the shop is running: it has just responded. */
 export function shopHasAnswered() {
   const lost = t("The last request was lost. Try again.");
   if (cause === "connection") show(lost, "other");
@@ -65,6 +65,6 @@ function show(words, why) {
   cause = why;
   say(find("#notice"), words);
   clearTimeout(timer);
-  // A shop that does not answer is noticed when it is back.
+  // A shop that does not respond is noticed when it is back.
   if (why && why !== "connection") timer = setTimeout(() => dismiss(), SHOWN_MS);
 }

@@ -1,4 +1,4 @@
-// An order of the view "Buy": its purchase key, what the shop has answered to it, and its ticket.
+// An order of the view "Buy": its purchase key, the shop's responses to it, and its ticket.
 //
 // The key belongs to the order, and not to a click. That is why the shop can recognize a double click.
 // The tab stores its orders, because a new key after a reload would charge the card again.
@@ -20,7 +20,7 @@ import { explain, t } from "../words.js";
  *   replayed: boolean,
  *   retryAfterMs: number,
  *   servedBy: string | null,
- * }} Answer
+ * }} ShopResponse
  * @typedef {import("../phone/sale.js").Completed & {
  *   id: string,
  *   status: string,
@@ -37,30 +37,31 @@ const STORED = "orders";
 /**
  * Whether the shop guarantees that it did nothing, by the rule of `Problem::failure` in libs/kit. A proxy's
  * response has no slug, and guarantees nothing.
- * @param {Answer} answer
+ * @param {ShopResponse} response
  */
-function didNothing(answer) {
-  const isUnknown = !slug(answer) || slug(answer).endsWith("-unknown") || answer.body.outcome === "unknown";
-  return answer.status === 503 && answer.retryAfterMs > 0 && !isUnknown;
+function didNothing(response) {
+  const isUnknown =
+    !slug(response) || slug(response).endsWith("-unknown") || response.body.outcome === "unknown";
+  return response.status === 503 && response.retryAfterMs > 0 && !isUnknown;
 }
 
-/** @type {(answer: Answer) => boolean} Whether this request may have bought, or may still buy. */
-export const isOpen = (answer) =>
-  (answer.status !== 201 && !slug(answer)) ||
-  (answer.status >= 500 && !didNothing(answer)) ||
-  slug(answer) === "purchase-in-progress";
+/** @type {(response: ShopResponse) => boolean} Whether this request may have bought, or may still buy. */
+export const isOpen = (response) =>
+  (response.status !== 201 && !slug(response)) ||
+  (response.status >= 500 && !didNothing(response)) ||
+  slug(response) === "purchase-in-progress";
 
-/** @type {(answer: Answer) => boolean} An answer such as 401 says nothing about an earlier try. */
-const decides = (answer) => [201, 402, 409, 422].includes(answer.status) && !isOpen(answer);
+/** @type {(response: ShopResponse) => boolean} A response such as 401 says nothing about an earlier try. */
+const decides = (response) => [201, 402, 409, 422].includes(response.status) && !isOpen(response);
 
-/** @type {(answer: Answer) => boolean} The shop also says `sold-out` if a smaller order would succeed. */
-export const hasTooFewSeats = (answer) =>
-  slug(answer) === "sold-out" && answer.body.lines?.[0]?.available > 0;
+/** @type {(response: ShopResponse) => boolean} The shop also says `sold-out` if a smaller order would succeed. */
+export const hasTooFewSeats = (response) =>
+  slug(response) === "sold-out" && response.body.lines?.[0]?.available > 0;
 
-/** @type {(answer: Answer) => string} */
-export function whyRefused(answer) {
-  if (!hasTooFewSeats(answer)) return explain(slug(answer), answer.status, answer.body);
-  const [{ requested, available }] = answer.body.lines;
+/** @type {(response: ShopResponse) => string} */
+export function whyRefused(response) {
+  if (!hasTooFewSeats(response)) return explain(slug(response), response.status, response.body);
+  const [{ requested, available }] = response.body.lines;
   return available === 1
     ? t("You asked for {0} seats, but only 1 was free.", requested)
     : t("You asked for {0} seats, but only {1} were free.", requested, available);
@@ -74,8 +75,8 @@ export class Order {
   sent = 0;
   /** The requests that are in progress. */
   waiting = 0;
-  /** @type {Answer[]} */
-  answers = [];
+  /** @type {ShopResponse[]} */
+  responses = [];
   /** @type {Record<string, Purchase | undefined>} The shop's records, by id, as they were last read. */
   purchases = {};
   /** @type {{ purchase: Purchase, event: Event } | undefined} The event was read after the purchase. */
@@ -102,19 +103,19 @@ export class Order {
   /** Whether the shop may have sold, or may still sell, without the page knowing it. */
   get isUnresolved() {
     if (!this.purchaseId) return this.isUnknown;
-    return !this.answers.some(decides) && (this.purchase?.status ?? "pending") === "pending";
+    return !this.responses.some(decides) && (this.purchase?.status ?? "pending") === "pending";
   }
 
   /** Whether only another request can tell what the shop has done. */
   get isUnknown() {
-    const { sent, answers, purchaseId } = this;
-    // A reload loses the answers to the requests in progress.
-    return !purchaseId && !answers.some(decides) && (answers.length < sent || answers.some(isOpen));
+    const { sent, responses, purchaseId } = this;
+    // A reload loses the responses to the requests in progress.
+    return !purchaseId && !responses.some(decides) && (responses.length < sent || responses.some(isOpen));
   }
 
-  /** @returns {string | undefined} The answer "in progress" also names the purchase. */
+  /** @returns {string | undefined} The response "in progress" also names the purchase. */
   get purchaseId() {
-    const open = this.answers.some(decides) ? [] : this.answers.filter(isOpen);
+    const open = this.responses.some(decides) ? [] : this.responses.filter(isOpen);
     return this.purchaseIds[0] ?? open.map(({ body }) => body?.purchase_id).find(Boolean);
   }
 
@@ -130,16 +131,16 @@ export class Order {
 
   /** @returns {string[]} More than one only without a lock on the key. */
   get purchaseIds() {
-    return [...new Set(this.answers.flatMap(({ body }) => body?.id ?? []))];
+    return [...new Set(this.responses.flatMap(({ body }) => body?.id ?? []))];
   }
 
   /** Whether a request without a result may have made a second purchase, which the page cannot see. */
   get mayHaveUnseenPurchase() {
-    const lost = this.answers.filter(
-      (answer) => isOpen(answer) && !answer.body?.id && !answer.body?.purchase_id,
+    const lost = this.responses.filter(
+      (response) => isOpen(response) && !response.body?.id && !response.body?.purchase_id,
     );
-    const isUnsafe = this.answers.some(({ body }) => body?.id && !SAFE.includes(body.charge_strategy));
-    return isUnsafe && (lost.length > 0 || this.answers.length < this.sent);
+    const isUnsafe = this.responses.some(({ body }) => body?.id && !SAFE.includes(body.charge_strategy));
+    return isUnsafe && (lost.length > 0 || this.responses.length < this.sent);
   }
 
   async send() {
@@ -148,13 +149,13 @@ export class Order {
     const headers = { "idempotency-key": this.key, "lock-strategy": strategy };
     this.sent++;
     this.waiting++;
-    this.answers.push(await ask("POST", "/v1/purchases", { headers, body }));
+    this.responses.push(await ask("POST", "/v1/purchases", { headers, body }));
     this.waiting--;
   }
 
-  /** Says what the shop has made of several requests with this key, as soon as all have an answer. */
+  /** Says what the shop has made of several requests with this key, as soon as all have a response. */
   explain() {
-    const { sent, answers, purchaseIds } = this;
+    const { sent, responses, purchaseIds } = this;
     if (sent < 2 || this.waiting) return "";
     if (purchaseIds.length > 1) {
       return t(
@@ -168,8 +169,10 @@ export class Order {
         "A response was lost, and this strategy can buy more than once. The audit counts the charges.",
       );
     }
-    const bought = answers.find(({ body }) => body?.id);
-    if (!bought) return answers.at(-1)?.replayed ? t("The shop repeats its first answer to this order.") : "";
+    const bought = responses.find(({ body }) => body?.id);
+    if (!bought) {
+      return responses.at(-1)?.replayed ? t("The shop repeats its first response to this order.") : "";
+    }
     const once = t(
       "{0} requests, one purchase: they had the same purchase key, so the shop processed it only once.",
       sent,
@@ -192,13 +195,13 @@ export function drawOutcome(order) {
 }
 
 /** @type {(order: Order) => string[]} Returns a headline, and the sentences below it. */
-function whyNoTicket({ reading, answers, waiting, purchaseId, isUnknown }) {
+function whyNoTicket({ reading, responses, waiting, purchaseId, isUnknown }) {
   if (reading?.purchase.status === "cancelled") {
     return [
       t("Your purchase was cancelled."),
       reading.purchase.reason === "payment-voided"
         ? t(
-            "The shop answered “bought” when the money was reserved on the card. That reservation expired, so no money was taken.",
+            "The shop responded “bought” when the money was reserved on the card. That reservation expired, so no money was taken.",
           )
         : t("The shop keeps none of your money."),
       reading.event.resell_cancelled ? "" : t("This event still counts cancelled seats as sold."),
@@ -207,14 +210,18 @@ function whyNoTicket({ reading, answers, waiting, purchaseId, isUnknown }) {
   if (reading?.purchase.status === "rejected") {
     return sentencesOf(explain(reading.purchase.reason ?? "purchase-refused"));
   }
-  const answer = answers.find(decides) ?? (waiting ? undefined : answers.at(-1));
-  if (!answer || purchaseId) return [t("Waiting for the shop…")];
+  const response = responses.find(decides) ?? (waiting ? undefined : responses.at(-1));
+  if (!response || purchaseId) return [t("Waiting for the shop…")];
   if (isUnknown) {
     return [t("No ticket yet"), t("The result is not known. Press “Buy” to send the same order again.")];
   }
-  if (didNothing(answer)) return [t("No ticket"), t("The shop did not take the order, and charged nothing.")];
-  if (hasTooFewSeats(answer)) return [t("Not enough seats"), whyRefused(answer), t("Order fewer tickets.")];
-  return sentencesOf(whyRefused(answer));
+  if (didNothing(response)) {
+    return [t("No ticket"), t("The shop did not take the order, and charged nothing.")];
+  }
+  if (hasTooFewSeats(response)) {
+    return [t("Not enough seats"), whyRefused(response), t("Order fewer tickets.")];
+  }
+  return sentencesOf(whyRefused(response));
 }
 
 /** @param {string} text */

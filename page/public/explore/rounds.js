@@ -36,8 +36,8 @@ const AUDIT_POLL_MS = 1000;
 /** @type {Record<string, string>} */
 const PHASES = {
   preparing: "Creating the event…",
-  burst: "{0} of {1} requests have an answer",
-  storm: "{0} of {1} requests have an answer",
+  burst: "{0} of {1} requests have a response",
+  storm: "{0} of {1} requests have a response",
   resting: "Waiting for unfinished purchases…",
   checking: "Running the audit…",
   done: "Running the audit…",
@@ -45,29 +45,29 @@ const PHASES = {
 
 /**
  * Runs a round to its end, and the second one if `request.then` names one. The box office starts that, so a
- * reload does not lose it. Shows a failure in the notice, and returns the last answer.
+ * reload does not lose it. Shows a failure in the notice, and returns the last response.
  * @param {object} request
  * @returns {Promise<{ ok: boolean, status: number, words: string, body?: Round }>}
  */
 export async function play(request) {
   // No test purchase first: the buyers themselves shall meet an election.
-  let answer = await ask("POST", "/v1/rounds", { body: { ...request, retry_storm: false, probe: false } });
-  if (slug(answer) === "round-running") {
+  let response = await ask("POST", "/v1/rounds", { body: { ...request, retry_storm: false, probe: false } });
+  if (slug(response) === "round-running") {
     // The other round may end at once, so this sentence must stay true afterwards.
-    answer.words = t("Nothing was sent, because another round was running. Press the button again.");
+    response.words = t("Nothing was sent, because another round was running. Press the button again.");
   }
-  if (!succeeded(answer)) return answer;
-  let { id } = answer.body;
-  while (answer.body?.status === "running" || answer.body?.next || answer.status === 0) {
-    id = answer.body?.next ?? id;
+  if (!succeeded(response)) return response;
+  let { id } = response.body;
+  while (response.body?.status === "running" || response.body?.next || response.status === 0) {
+    id = response.body?.next ?? id;
     await sleep(POLL_MS);
-    answer = await ask("GET", `/v1/rounds/${id}`);
+    response = await ask("GET", `/v1/rounds/${id}`);
     // The stage was cleared, or the box office has restarted.
-    if (answer.status === 404) return { ...answer, ok: true };
+    if (response.status === 404) return { ...response, ok: true };
   }
   // A good end leaves the notice alone, which may be about a later click.
-  if (!answer.ok) succeeded(answer);
-  return answer;
+  if (!response.ok) succeeded(response);
+  return response;
 }
 
 /** @type {(audit: Record<string, any>) => boolean} The numbers of a "fail" may still grow. */

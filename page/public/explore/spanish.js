@@ -42,7 +42,7 @@ Object.assign(SPANISH, {
   "Faults": "Fallos",
   "Phones": "Teléfonos",
   "Clear": "Limpiar",
-  "{0} of {1} requests have an answer": "{0} de {1} peticiones tienen respuesta",
+  "{0} of {1} requests have a response": "{0} de {1} peticiones tienen respuesta",
   "More tickets than seats.": "Más boletos que asientos.",
   "Some buyers got the same seat.": "Varios recibieron el mismo asiento.",
   "Seats stay empty: the writes overwrote each other.": "Quedan asientos vacíos: se perdieron escrituras.",
@@ -145,7 +145,7 @@ Object.assign(SPANISH, {
     "Los teléfonos no llegan a esta dirección. Inicia la tienda con",
   // the views "Buy", "Locks" and "Audit"
   "Skip the menu": "Saltar el menú",
-  "What does the shop answer to a purchase?": "¿Qué responde la tienda a una compra?",
+  "How does the shop respond to a purchase?": "¿Qué responde la tienda a una compra?",
   "Who holds a lock, and who waits?": "¿Quién tiene un bloqueo y quién espera?",
   "Each grant has a higher token. An instance may reuse a seat lock’s grant for its next buyers.":
     "Cada concesión tiene un token mayor. En los asientos, una instancia puede reutilizarla.",
@@ -180,15 +180,16 @@ Object.assign(SPANISH, {
   "Card": "Tarjeta",
   "card_ok: accepted": "card_ok: aceptada",
   "card_declined: declined": "card_declined: rechazada",
-  "card_slow: the answer is late": "card_slow: la respuesta llega tarde",
-  "card_lost_reply: charged, but the answer is lost": "card_lost_reply: cobrada, pero se pierde la respuesta",
+  "card_slow: the response is late": "card_slow: la respuesta llega tarde",
+  "card_lost_reply: charged, but the response is lost":
+    "card_lost_reply: cobrada, pero se pierde la respuesta",
   "card_flaky: the first try fails": "card_flaky: falla el primer intento",
   "card_expiring: the money cannot be taken": "card_expiring: no se puede cobrar",
   "Send 3 at once": "Enviar 3 a la vez",
   "purchase key {0}": "clave de compra {0}",
   "replayed": "repetida",
-  "Answers": "Respuestas",
-  "No answers yet.": "Aún no hay respuestas.",
+  "Responses": "Respuestas",
+  "No responses yet.": "Aún no hay respuestas.",
   "{0} ms in the admission queue": "{0} ms en la cola de admisión",
   "{0} ms waiting for locks": "{0} ms esperando bloqueos",
   "Services": "Servicios",
@@ -255,7 +256,7 @@ Object.assign(SPANISH, {
     "No se conoce el resultado. Pulsa «Comprar» para enviar otra vez el mismo pedido.",
   "The result is not known.": "No se conoce el resultado.",
   "This request got no response.": "Esta petición no obtuvo respuesta.",
-  "The purchase was still in progress when the shop answered.":
+  "The purchase was still in progress when the shop responded.":
     "La compra seguía en curso cuando la tienda respondió.",
   "Until this order has a result, “Buy” repeats it without your changes.":
     "Mientras este pedido no tenga resultado, «Comprar» lo repite sin tus cambios.",
@@ -270,7 +271,8 @@ Object.assign(SPANISH, {
     "{0} peticiones, {1} compras: sin un bloqueo distribuido, varias leyeron que la clave era nueva.",
   "{0} requests, one purchase: they had the same purchase key, so the shop processed it only once.":
     "{0} peticiones, una compra: llevaban la misma clave de compra, así que la tienda la procesó una sola vez.",
-  "The shop repeats its first answer to this order.": "La tienda repite su primera respuesta a este pedido.",
+  "The shop repeats its first response to this order.":
+    "La tienda repite su primera respuesta a este pedido.",
   "The seats are yours alone.": "Los asientos son solo tuyos.",
   "Waiting for the shop…": "Esperando a la tienda…",
   "No ticket yet": "Aún sin boleto",
@@ -283,7 +285,7 @@ Object.assign(SPANISH, {
   "Order fewer tickets.": "Pide menos boletos.",
   "cancelled": "cancelada",
   "bought, then cancelled": "comprado y luego cancelado",
-  "The shop answered “bought” when the money was reserved on the card. That reservation expired, so no money was taken.":
+  "The shop responded “bought” when the money was reserved on the card. That reservation expired, so no money was taken.":
     "La tienda respondió «comprado» al reservar el dinero en la tarjeta. Esa reserva caducó, así que no se cobró nada.",
   "The shop keeps none of your money.": "La tienda no se queda con tu dinero.",
   "This event still counts cancelled seats as sold.":

@@ -12,7 +12,7 @@ import { money } from "../price.js";
 import {
   STEPS,
   buyersOf,
-  describeAnswer,
+  describeResponse,
   describeStep,
   emptyScene,
   hasLock,
@@ -152,7 +152,7 @@ function drawActor(card, { setup, columns, statements }, at) {
     steps[column.started - 1] ?? ["", ""];
   say(find(".doing", card), words);
   find(".doing", card).className = `doing ${state}`;
-  say(find(".answer", card), describeAnswer(column));
+  say(find(".answer", card), describeResponse(column));
 
   // Both clicks of Ana use one card, which is shown once.
   const buyer = buyersOf(setup)[at];

@@ -26,7 +26,7 @@ import { judgeCluster } from "../verdicts.js";
  */
 
 const TIMEOUT_MS = 3000;
-/** The box office waits 5 seconds for the faults of an instance that does not answer. */
+/** The box office waits 5 seconds for the faults of an instance that does not respond. */
 const FAULTS_TIMEOUT_MS = 6000;
 const LOCKS_TIMEOUT_MS = 1000;
 const LOCKS_MAX = 100;
@@ -45,7 +45,7 @@ export class LogWatch {
   #reading;
 
   /**
-   * Reads the shop, and returns the view, or nothing if the shop does not answer. Calls that overlap share
+   * Reads the shop, and returns the view, or nothing if the shop does not respond. Calls that overlap share
    * one reading.
    */
   read() {
@@ -116,7 +116,7 @@ export class LogWatch {
   }
 
   /**
-   * Returns the nodes that did not answer the last reading, while others did.
+   * Returns the nodes that did not respond to the last reading, while others did.
    * @param {Cluster} cluster
    */
   silent(cluster) {

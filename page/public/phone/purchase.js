@@ -24,7 +24,7 @@ const isUndecided = (reply) =>
   needsRetry(reply) || reply.status === 202 || slug(reply) === "purchase-in-progress";
 
 export class Purchase {
-  /** @type {import("./device.js").Reply | undefined} The shop's last answer about the purchase. */
+  /** @type {import("./device.js").Reply | undefined} The shop's last response about the purchase. */
   reply;
   /** Why the last reading has failed. */
   failure = "";

@@ -24,7 +24,7 @@ export const DISCONNECTED = "The connection to the shop was lost during this ste
 
 /** Something did not happen as the beat needs it. The slide shows the message in place of the lesson. */
 export class Trouble extends Error {
-  /** The name of the shop's error, if it has answered with one. */
+  /** The name of the shop's error, if it has responded with one. */
   slug = "";
 }
 
@@ -57,7 +57,7 @@ export class Shop {
   }
 
   /**
-   * Sends a request, and returns the body of its answer.
+   * Sends a request, and returns the body of its response.
    * @param {string} method
    * @param {string} path
    * @param {object} [body]
@@ -66,10 +66,10 @@ export class Shop {
    */
   async call(method, path, body, headers) {
     expect(!this.isLeft);
-    const answer = await ask(method, path, { body, headers, timeoutMs: REQUEST_MS, mayPrompt: false });
-    expect(answer.status, DISCONNECTED);
-    if (!answer.ok) throw Object.assign(new Trouble(answer.words), { slug: slug(answer) });
-    return answer.body;
+    const response = await ask(method, path, { body, headers, timeoutMs: REQUEST_MS, mayPrompt: false });
+    expect(response.status, DISCONNECTED);
+    if (!response.ok) throw Object.assign(new Trouble(response.words), { slug: slug(response) });
+    return response.body;
   }
 
   /**

@@ -31,7 +31,7 @@ export default {
     "La tienda tardó demasiado, así que no se conoce el resultado.",
   "The race did no harm this time. It depends on timing, and that is why tests miss it.":
     "Esta vez la carrera no hizo daño. Depende del momento, y por eso las pruebas no la ven.",
-  "Some buyers or records are without an answer, so the result is unknown.":
+  "Some buyers or records are without a response, so the result is unknown.":
     "Faltan respuestas o registros, así que no se conoce el resultado.",
   "No phone has bought the seat.": "Ningún teléfono compró el asiento.",
   "Only one phone was fast enough. Count down, and tap together.":

@@ -61,7 +61,7 @@ async function play(shop, side, request) {
   side.result = { verdict, capacity, sold, sold_out, oversold, double_charged, unserved };
   expect(
     lookOf(result) !== "unsure",
-    "Some buyers or records are without an answer, so the result is unknown.",
+    "Some buyers or records are without a response, so the result is unknown.",
   );
   side.isJudged = true;
   return result;

@@ -381,7 +381,7 @@ export default {
       {
         line: "No lock helps. Retry with the same idempotency key.",
         notes:
-          "The bank recognizes the payment key, and repeats its answer without a second charge. A key that makes a retry safe like this is an idempotency key. The purchase key does the same between Ana and the shop.",
+          "The bank recognizes the payment key, and repeats its response without a second charge. A key that makes a retry safe like this is an idempotency key. The purchase key does the same between Ana and the shop.",
       },
     ],
   },
