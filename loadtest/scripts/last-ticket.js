@@ -21,7 +21,7 @@ const sold = new Counter('sold');
 const oversold = new Counter('oversold');
 const auditsPassed = new Counter('audits_passed');
 
-// "Sold out" (409) is a correct answer.
+// "Sold out" (409) is a correct response.
 http.setResponseCallback(http.expectedStatuses(200, 201, 409));
 
 /** @type {import('k6/options').Options} */
@@ -70,7 +70,7 @@ export function setup() {
  */
 function connectInTurn(shop) {
   const TURN_S = 0.002;
-  const responseCallback = http.expectedStatuses(0, 200); // 0 means no answer
+  const responseCallback = http.expectedStatuses(0, 200); // 0 means no response
   sleep(__VU * TURN_S);
   for (let tries = 0; tries < 20; tries++) {
     if (http.get(`${shop}/healthz`, { responseCallback }).status !== 0) break;

@@ -1,4 +1,4 @@
-// More and more buyers arrive, stay for a while, and leave. Each waits for its answer, so a slow shop gets
+// More and more buyers arrive, stay for a while, and leave. Each waits for its response, so a slow shop gets
 // less load.
 //
 //   loadtest run loadtest/scripts/ramp.js

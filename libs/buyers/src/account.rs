@@ -46,12 +46,13 @@ impl Account {
     pub fn of(burst: &Burst) -> Self {
         let mut account = Self::default();
         burst.for_each_buyer(|requests| {
-            let answers = requests.iter().map(|request| request.answer);
+            let responses = requests.iter().map(|request| request.response);
             // On a tie, `max_by_key` picks the latest request.
-            let answer = answers.max_by_key(|answer| Outcome::of(answer)).expect("a buyer has a request");
-            account.count(answer);
+            let response =
+                responses.max_by_key(|response| Outcome::of(response)).expect("a buyer has a request");
+            account.count(response);
 
-            if answer.is_final()
+            if response.is_final()
                 && let Some(failure) = first_retried_failure(requests)
             {
                 *account.retried.entry(failure.label()).or_default() += 1;
@@ -60,13 +61,13 @@ impl Account {
         account
     }
 
-    /// Counts one buyer, whose most conclusive response is `answer`.
-    fn count(&mut self, answer: &PurchaseResponse) {
-        let count = match Outcome::of(answer) {
+    /// Counts one buyer, whose most conclusive response is `response`.
+    fn count(&mut self, response: &PurchaseResponse) {
+        let count = match Outcome::of(response) {
             Outcome::Ticket => &mut self.with_ticket,
             Outcome::SoldOut => &mut self.sold_out,
-            Outcome::Rejected => self.refused.entry(answer.label()).or_default(),
-            Outcome::NotServed | Outcome::InProgress => self.unserved.entry(answer.label()).or_default(),
+            Outcome::Rejected => self.refused.entry(response.label()).or_default(),
+            Outcome::NotServed | Outcome::InProgress => self.unserved.entry(response.label()).or_default(),
         };
         *count += 1;
     }
@@ -111,20 +112,20 @@ fn add_counts(totals: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>
 /// is the correct response to a double click.
 fn first_retried_failure<'a>(requests: &[Request<'a>]) -> Option<&'a PurchaseResponse> {
     let last_sent_ms = requests.last()?.sent_ms;
-    let mut failures = requests.iter().filter(|request| Outcome::of(request.answer) == Outcome::NotServed);
+    let mut failures = requests.iter().filter(|request| Outcome::of(request.response) == Outcome::NotServed);
     let retried = failures.find(|request| request.responded_ms() <= last_sent_ms)?;
-    Some(retried.answer)
+    Some(retried.response)
 }
 
 impl Outcome {
-    fn of(answer: &PurchaseResponse) -> Self {
-        if answer.is_completed() {
+    fn of(response: &PurchaseResponse) -> Self {
+        if response.is_completed() {
             return Self::Ticket;
         }
-        match answer.problem_kind() {
+        match response.problem_kind() {
             Some(ProblemKind::SoldOut) => Self::SoldOut,
             Some(ProblemKind::PurchaseInProgress) => Self::InProgress,
-            _ if answer.is_final() => Self::Rejected,
+            _ if response.is_final() => Self::Rejected,
             _ => Self::NotServed,
         }
     }
@@ -169,8 +170,8 @@ mod tests {
     fn the_second_click_of_a_double_click_is_not_a_retry() {
         let order = Plan::new(RunId::named("a"), Strategy::Raft).burst_order(0);
         let click = |sent_ms, status| {
-            let answer = PurchaseResponse { status: Some(status), ..PurchaseResponse::default() };
-            Record::new(&order, 0, Duration::from_millis(sent_ms), Duration::from_millis(5), answer)
+            let response = PurchaseResponse { status: Some(status), ..PurchaseResponse::default() };
+            Record::new(&order, 0, Duration::from_millis(sent_ms), Duration::from_millis(5), response)
         };
 
         // The second click is sent 4 ms before the first one fails.
@@ -223,7 +224,7 @@ mod tests {
             assert_eq!(expected.buyers(), u64::from(buyers));
             assert_eq!(compact.served_after_ms(), full.served_after_ms());
             assert_eq!(compact.wall, full.wall);
-            assert!(!compact.records.iter().any(|record| record.answer.is_sold_out()));
+            assert!(!compact.records.iter().any(|record| record.response.is_sold_out()));
         }
     }
 }

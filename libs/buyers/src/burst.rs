@@ -59,7 +59,7 @@ pub struct Request<'a> {
     pub items: &'a [Line],
     pub sent_ms: f64,
     pub latency_ms: f64,
-    pub answer: &'a PurchaseResponse,
+    pub response: &'a PurchaseResponse,
 }
 
 impl Burst {
@@ -79,7 +79,7 @@ impl Burst {
     /// replay. This saves memory, because a long sale gets millions of them.
     pub fn add_briefly(&mut self, record: Record) {
         self.extend_wall_time(&record);
-        if record.answer.is_sold_out() && !record.answer.replayed {
+        if record.response.is_sold_out() && !record.response.replayed {
             let Record { index, items, sent_ms, latency_ms, .. } = record;
             let cart_number = *self.cart_numbers.entry(Arc::clone(&items)).or_insert_with(|| {
                 self.carts.push(items);
@@ -108,7 +108,7 @@ impl Burst {
             items: &self.carts[cart_number as usize],
             sent_ms,
             latency_ms,
-            answer: &SOLD_OUT,
+            response: &SOLD_OUT,
         })
     }
 
@@ -118,7 +118,7 @@ impl Burst {
         let mut buyers = Vec::new();
         self.for_each_buyer(|requests| {
             let first = requests[0];
-            let final_requests = requests.iter().filter(|request| request.answer.is_final());
+            let final_requests = requests.iter().filter(|request| request.response.is_final());
             let elapsed_ms = final_requests.map(|request| request.responded_ms() - first.sent_ms);
             buyers.push((first.index, elapsed_ms.reduce(f64::min)));
         });
@@ -142,8 +142,8 @@ impl Request<'_> {
 
 impl<'a> From<&'a Record> for Request<'a> {
     fn from(record: &'a Record) -> Self {
-        let Record { index, sent_ms, latency_ms, ref items, ref answer, .. } = *record;
-        Self { index, items, sent_ms, latency_ms, answer }
+        let Record { index, sent_ms, latency_ms, ref items, ref response, .. } = *record;
+        Self { index, items, sent_ms, latency_ms, response }
     }
 }
 
@@ -180,7 +180,7 @@ pub(crate) struct FinishedRequest {
     pub(crate) attempt: u32,
     pub(crate) sent_at: Instant,
     pub(crate) latency: Duration,
-    pub(crate) answer: PurchaseResponse,
+    pub(crate) response: PurchaseResponse,
 }
 
 /// Runs one buyer's requests, and reports each response to the [`Progress`].
@@ -192,9 +192,9 @@ pub(crate) fn single_request_buyer(shop: &Shop, order: Order, attempt: u32, time
     Box::new(move |progress| {
         Box::pin(async move {
             let sent_at = Instant::now();
-            let answer = PurchaseResponse::read(request.send().await).await;
-            progress.answered(&answer);
-            vec![FinishedRequest { order, attempt, sent_at, latency: sent_at.elapsed(), answer }]
+            let response = PurchaseResponse::read(request.send().await).await;
+            progress.count_response(&response);
+            vec![FinishedRequest { order, attempt, sent_at, latency: sent_at.elapsed(), response }]
         })
     })
 }
@@ -217,8 +217,8 @@ pub(crate) async fn run_simultaneously(buyers: Vec<BuyerTask>, progress: &Progre
     // The times in a record are relative to the earliest request.
     let first_sent_at = requests.iter().map(|request| request.sent_at).min().unwrap_or_else(Instant::now);
     let mut records = Vec::with_capacity(requests.len());
-    for FinishedRequest { order, attempt, sent_at, latency, answer } in requests {
-        records.push(Record::new(&order, attempt, sent_at - first_sent_at, latency, answer));
+    for FinishedRequest { order, attempt, sent_at, latency, response } in requests {
+        records.push(Record::new(&order, attempt, sent_at - first_sent_at, latency, response));
     }
     records.sort_by_key(|record| (record.group, record.index, record.attempt));
     records

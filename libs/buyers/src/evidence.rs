@@ -138,7 +138,7 @@ impl Evidence {
         }
 
         let records: Vec<Record> = self.burst.records.iter().chain(&self.storm).cloned().collect();
-        let completed = records.iter().filter(|record| record.answer.is_completed()).count();
+        let completed = records.iter().filter(|record| record.response.is_completed()).count();
         progress.enter(Phase::Checking, completed as u64);
         self.kept = shop.check_kept(&records).await;
         self
@@ -158,7 +158,7 @@ impl Evidence {
 
     /// Returns the weakest charge strategy that the shop reported with a sale.
     pub fn charge_strategy(&self) -> ChargeStrategy {
-        let used = self.burst.records.iter().filter_map(|record| record.answer.charge_strategy);
+        let used = self.burst.records.iter().filter_map(|record| record.response.charge_strategy);
         let strength =
             |used: &ChargeStrategy| (used.never_charges_twice(), *used == ChargeStrategy::RaftUnfenced);
         used.min_by_key(strength).unwrap_or_else(|| self.plan.charge_strategy())

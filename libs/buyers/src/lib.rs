@@ -25,7 +25,6 @@
 //! purchase between two of its steps.
 
 mod account;
-pub mod answer;
 pub mod burst;
 pub mod evidence;
 pub mod failover;
@@ -37,6 +36,7 @@ pub mod paused;
 pub mod plan;
 pub mod progress;
 pub mod report;
+pub mod response;
 pub mod round;
 pub mod shop;
 pub mod stats;
@@ -45,7 +45,6 @@ pub mod storm;
 mod tether;
 
 pub use account::Account;
-pub use answer::{PurchaseResponse, Record};
 pub use burst::{Burst, Request};
 pub use evidence::{AuditedEvent, Baseline, Evidence, Kept, Race};
 pub use judge::Verdict;
@@ -54,6 +53,7 @@ pub use order::Order;
 pub use plan::{Plan, RunId, StormPlan};
 pub use progress::{Phase, Progress, RoundProgress};
 pub use report::{Medians, RoundReport, SideReport, StormReport};
+pub use response::{PurchaseResponse, Record};
 pub use shop::{Shop, ShopError};
 pub use stepper::{Stepper, Stop};
 pub use tether::Tether;

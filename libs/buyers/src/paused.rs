@@ -81,7 +81,7 @@ impl<'a> Holder<'a> {
             sleep(POLL_INTERVAL).await;
         }
         let mut records = second_buyer.await.expect("a buyer does not panic");
-        let got_ticket = records.iter().any(|record| record.answer.is_completed());
+        let got_ticket = records.iter().any(|record| record.response.is_completed());
         let was_overtaken = got_ticket && self.is_paused().await?;
         records.extend(self.purchase.finish().await?);
 
@@ -113,10 +113,10 @@ pub(crate) async fn buy_with_retries(
     loop {
         let request = shop.purchase(&order, timeout).headers(headers.clone());
         let sent_at = Instant::now();
-        let answer = PurchaseResponse::read(request.send().await).await;
-        let pause = if started_at.elapsed() < timeout { answer.retry_pause() } else { None };
+        let response = PurchaseResponse::read(request.send().await).await;
+        let pause = if started_at.elapsed() < timeout { response.retry_pause() } else { None };
         let attempt = records.len() as u32;
-        records.push(Record::new(&order, attempt, sent_at - started_at, sent_at.elapsed(), answer));
+        records.push(Record::new(&order, attempt, sent_at - started_at, sent_at.elapsed(), response));
 
         match pause {
             Some(pause) => sleep(pause).await,

@@ -55,11 +55,11 @@ impl Progress {
     }
 
     /// Counts a response, and during the burst also its outcome.
-    pub fn answered(&self, answer: &crate::PurchaseResponse) {
+    pub fn count_response(&self, response: &crate::PurchaseResponse) {
         let mut progress = self.0.lock();
         progress.answered += 1;
         if progress.phase == Phase::Burst {
-            *progress.outcomes.entry(answer.label()).or_default() += 1;
+            *progress.outcomes.entry(response.label()).or_default() += 1;
         }
     }
 

@@ -195,26 +195,26 @@ impl Shop {
         let what = "the purchase that tests the strategy";
         let deadline = Instant::now() + self.retry_budget;
         loop {
-            let answer = self.buy(&order, plan.request_timeout).await;
-            if let Some(limit) = answer.too_large() {
+            let response = self.buy(&order, plan.request_timeout).await;
+            if let Some(limit) = response.too_large() {
                 return Err(ShopError::TooLarge { what, base: without_password(&self.base), limit });
             }
-            let detail = match answer.status {
+            let detail = match response.status {
                 Some(202) => "the shop started it, but did not finish it".to_owned(),
-                _ => answer.detail.clone().unwrap_or_else(|| answer.label()),
+                _ => response.detail.clone().unwrap_or_else(|| response.label()),
             };
             if let Some(ProblemKind::StrategyUnavailable | ProblemKind::FaultsDisabled) =
-                answer.problem_kind()
+                response.problem_kind()
             {
                 return Err(ShopError::StrategyUnavailable { detail });
             }
-            if answer.is_final() {
+            if response.is_final() {
                 return Ok(());
             }
 
             let budget_left = deadline.saturating_duration_since(Instant::now());
-            let Some(pause) = answer.retry_pause_within(budget_left) else {
-                let status = answer.status.unwrap_or(0);
+            let Some(pause) = response.retry_pause_within(budget_left) else {
+                let status = response.status.unwrap_or(0);
                 return Err(ShopError::Rejected { what, status, detail });
             };
             tokio::time::sleep(pause).await;
@@ -411,8 +411,8 @@ impl Shop {
                 Err(error) => format!("cannot read the response: {error}"),
             }
         } else {
-            let answer = PurchaseResponse::parse(status.as_u16(), false, None, &body);
-            answer.detail.or(answer.slug).unwrap_or_default()
+            let response = PurchaseResponse::parse(status.as_u16(), false, None, &body);
+            response.detail.or(response.slug).unwrap_or_default()
         };
 
         if what == CREATING_EVENT && !may_come_from_shop(status, &body) {

@@ -73,15 +73,15 @@ async fn retry_until_known(
     for attempt in 0..ATTEMPTS_MAX {
         let timeout = if attempt == 0 { first_timeout } else { retry_timeout };
         let sent_at = Instant::now();
-        let answer = shop.buy(order, timeout).await;
-        progress.answered(&answer);
-        let pause = answer.retry_pause();
+        let response = shop.buy(order, timeout).await;
+        progress.count_response(&response);
+        let pause = response.retry_pause();
         requests.push(FinishedRequest {
             order: order.clone(),
             attempt,
             sent_at,
             latency: sent_at.elapsed(),
-            answer,
+            response,
         });
 
         if is_outcome_known {
@@ -100,15 +100,15 @@ async fn retry_until_known(
 pub fn wrong_duplicates(records: &[Record]) -> u64 {
     let mut by_key: BTreeMap<&str, Vec<&PurchaseResponse>> = BTreeMap::new();
     for record in records {
-        by_key.entry(&record.idempotency_key).or_default().push(&record.answer);
+        by_key.entry(&record.idempotency_key).or_default().push(&record.response);
     }
-    by_key.values().map(|answers| violations_for_key(answers)).sum()
+    by_key.values().map(|responses| violations_for_key(responses)).sum()
 }
 
-fn violations_for_key(answers: &[&PurchaseResponse]) -> u64 {
-    let final_answers = || answers.iter().filter(|answer| answer.is_final());
-    let originals = || final_answers().filter(|answer| !answer.replayed);
-    let replays = || final_answers().filter(|answer| answer.replayed);
+fn violations_for_key(responses: &[&PurchaseResponse]) -> u64 {
+    let final_responses = || responses.iter().filter(|response| response.is_final());
+    let originals = || final_responses().filter(|response| !response.replayed);
+    let replays = || final_responses().filter(|response| response.replayed);
 
     // If the original response was lost, the replays must still agree with each other.
     let Some(stored) = originals().next().or_else(|| replays().next()) else {
@@ -138,20 +138,20 @@ mod tests {
             items: [].into(),
             sent_ms: 0.0,
             latency_ms: 1.0,
-            answer: PurchaseResponse::parse(status, false, Some(1), body.as_bytes()),
+            response: PurchaseResponse::parse(status, false, Some(1), body.as_bytes()),
         }
     }
 
     fn replay(key: &str, status: u16, purchase_id: &str) -> Record {
         let mut record = original(key, status, purchase_id);
-        record.answer.replayed = true;
+        record.response.replayed = true;
         record
     }
 
     #[test]
-    fn the_stored_answer_and_in_progress_are_correct() {
+    fn the_stored_response_and_in_progress_are_correct() {
         let mut in_progress = original("k", 409, "p-1");
-        in_progress.answer.slug = Some("purchase-in-progress".into());
+        in_progress.response.slug = Some("purchase-in-progress".into());
         let records =
             [original("k", 201, "p-1"), in_progress, replay("k", 201, "p-1"), original("k", 503, "x")];
         assert_eq!(wrong_duplicates(&records), 0);

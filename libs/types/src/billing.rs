@@ -26,7 +26,7 @@ pub struct AuthorizePayment {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PaymentStatus {
-    /// The gateway's answer is not known yet.
+    /// The gateway's response is not known yet.
     Authorizing,
     /// The money is reserved.
     Authorized,

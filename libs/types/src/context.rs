@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_unknown_strategy_is_answered_with_the_known_ones() {
+    async fn an_unknown_strategy_gets_a_response_with_the_known_ones() {
         let problem =
             extract(&[("lock-strategy", "mutex")], FAULTS_ON).await.expect_err("an unknown strategy");
 

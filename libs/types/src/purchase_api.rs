@@ -66,9 +66,9 @@ pub struct PurchaseHeaders {
 
 /// The OpenAPI responses of `POST /v1/purchases`.
 #[derive(Debug)]
-pub struct PurchaseAnswers;
+pub struct PurchaseResponses;
 
-impl IntoResponses for PurchaseAnswers {
+impl IntoResponses for PurchaseResponses {
     fn responses() -> BTreeMap<String, RefOr<Response>> {
         let created = purchase_response(
             "Tickets issued. The payment is authorized, and will be captured shortly",

@@ -17,7 +17,7 @@ const headers = {
 const counters = ['sold', 'oversold', 'double_charged'].map((name) => new Counter(name));
 const auditsPassed = new Counter('audits_passed');
 
-// "Sold out" and "in progress" (409) are correct answers.
+// "Sold out" and "in progress" (409) are correct responses.
 http.setResponseCallback(http.expectedStatuses(200, 201, 409));
 
 /** The thresholds that a correct shop meets. */

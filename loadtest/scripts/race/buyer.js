@@ -1,9 +1,9 @@
 // One buyer: takes the user's earlier steps, sends the purchase, and retries it.
 import http from 'k6/http';
 import { sleep } from 'k6';
-import { answerOf, isLost, show } from './answer.js';
 import { note } from './notes.js';
 import { aboutMove, moveOf } from './redirects.js';
+import { responseOf, isLost, show } from './response.js';
 import { BODY, HEADERS, METHOD, ROUND, URLS } from './settings.js';
 import { unknown } from './thresholds.js';
 
@@ -20,10 +20,10 @@ import { unknown } from './thresholds.js';
  *   hasNamedSeats?: boolean,
  *   hasCarts?: boolean,
  * }} Shop
- * @import { Answer, Step } from './answer.js'
+ * @import { PurchaseResponse, Step } from './response.js'
  * @typedef {{
  *   request?(meetingPoint: string): ObjectBatchRequest,
- *   read(res: Response, step: Step): Answer,
+ *   read(res: Response, step: Step): PurchaseResponse,
  *   missesMeeting?: boolean,
  * }} Prepared
  */
@@ -92,7 +92,7 @@ export function doubt(reason) {
 }
 
 /**
- * Takes the earlier steps. If one refuses, that is the answer.
+ * Takes the earlier steps. If one refuses, that is the response.
  * @param {Shop} shop
  * @param {Buyer} buyer
  * @returns {Prepared}
@@ -111,8 +111,8 @@ export function prepare(shop, buyer) {
     if (refusal.status === undefined) {
       throw new Error('prepare() must return nothing, or the response that rejects the buyer');
     }
-    if (isLost(answerOf(refusal, buyer, 'first'))) throw new Error(`an earlier step got ${show(refusal)}`);
-    return { read: (_, step) => answerOf(refusal, buyer, step, false), missesMeeting: taggedSteps === 0 };
+    if (isLost(responseOf(refusal, buyer, 'first'))) throw new Error(`an earlier step got ${show(refusal)}`);
+    return { read: (_, step) => responseOf(refusal, buyer, step, false), missesMeeting: taggedSteps === 0 };
   }
   const { method, body } = purchase;
   /** @type {Record<string, string>} k6 sends an object as a form. */
@@ -140,7 +140,7 @@ export function prepare(shop, buyer) {
         doubt('A purchase timed out, but the shop may still issue its ticket.');
       }
       const isSale = shop.isSale && !isLost(res) ? Boolean(shop.isSale(res)) : undefined;
-      return { ...answerOf(res, buyer, step, isSale), retry: calls - 1 };
+      return { ...responseOf(res, buyer, step, isSale), retry: calls - 1 };
     },
   };
 }
@@ -149,16 +149,16 @@ let batchesSent = 0;
 
 /** Sends these purchases at once. @param {Prepared[]} purchases @param {Step} step */
 export function send(purchases, step, meetingPoint = '') {
-  const responses = http.batch(purchases.flatMap(({ request }) => request?.(meetingPoint) ?? []));
+  const received = http.batch(purchases.flatMap(({ request }) => request?.(meetingPoint) ?? []));
   let next = 0;
   // In the rush, all virtual users send at once. The other steps have only one.
   const batch = step === 'rush' ? step : `${step} ${batchesSent++}`;
-  const answers = purchases.map(({ request, read }) => ({
-    ...read(responses[request ? next++ : -1], step),
+  const responses = purchases.map(({ request, read }) => ({
+    ...read(received[request ? next++ : -1], step),
     batch,
   }));
-  for (const answer of answers) note({ answer });
-  return answers;
+  for (const response of responses) note({ response });
+  return responses;
 }
 
 /**
@@ -178,28 +178,28 @@ export function buy(shop, buyer, step, hasKeys, retriesMax) {
 let retriesHelp = true;
 
 /**
- * Returns these answers, and those of the retries that they need.
- * @param {Answer[]} first
+ * Returns these responses, and those of the retries that they need.
+ * @param {PurchaseResponse[]} first
  * @param {Prepared} purchase
- * @param {boolean} hasKeys whether the shop has answered a repeat with the same id
+ * @param {boolean} hasKeys whether the shop has responded to a repeat with the same id
  */
 export function withRetries(first, purchase, hasKeys = false, retriesMax = 10) {
-  /** @param {Answer} answer */
+  /** @param {PurchaseResponse} response */
   const needsRetry = ({ status, isNamed }) =>
     status ? !isNamed && (status === 429 || status >= 500) : hasKeys;
-  const answers = [...first];
+  const responses = [...first];
   const { step } = first[0];
   // An error after a lost payment reply concerns only that buyer.
   let goesOn = retriesHelp || step === 'lossy';
-  for (let retry = 1; goesOn && answers.every(needsRetry); retry++) {
+  for (let retry = 1; goesOn && responses.every(needsRetry); retry++) {
     // The buyers of the crowd retry one by one, so their pauses would add up.
     if (retry > 1 || step !== 'crowd') sleep(retry * (0.15 + Math.random() / 10));
-    // The first retry is another rush. Later ones are spread out, so that a busy shop can answer.
-    const [answer] = send([purchase], step, retry === 1 && step === 'rush' ? 'the first retry' : '');
-    answers.push(answer);
+    // The first retry is another rush. Later ones are spread out, so that a busy shop can respond.
+    const [response] = send([purchase], step, retry === 1 && step === 'rush' ? 'the first retry' : '');
+    responses.push(response);
     // A 500 that stays may be the shop's way to refuse.
-    goesOn = !needsRetry(answer) || retry < Math.min(retriesMax, answer.status === 500 ? 3 : Infinity);
+    goesOn = !needsRetry(response) || retry < Math.min(retriesMax, response.status === 500 ? 3 : Infinity);
     if (step !== 'lossy') retriesHelp = goesOn;
   }
-  return answers;
+  return responses;
 }

@@ -1,17 +1,17 @@
 // Step 4 of a run: buys the seats that the rush must not find. With more seats left, a few workers could sell
 // them in full turns, so that no buyers meet at the last one.
-import { isDeclined } from './answer.js';
 import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
 import { CART_SEATS, seatsForRush, seatsOfBuyers } from './carts.js';
 import { TICKETS, stableCount } from './count.js';
 import { countSecondTickets, untilAccepted } from './early.js';
+import { isDeclined } from './response.js';
 import { BUYERS, ROUND, SEATS, TWICE } from './settings.js';
 import { likelySales } from './shapes.js';
 import { measure, unknown } from './thresholds.js';
 import { ofKind, readTickets } from './tickets.js';
 
 /**
- * @import { Answer } from './answer.js'
+ * @import { PurchaseResponse } from './response.js'
  * @import { Shop, Start } from './run.js'
  */
 
@@ -29,19 +29,19 @@ const RIVALS_PER_SEAT_MAX = 2;
  * @param {Start} start
  */
 export function leaveLastSeats(shop, start) {
-  const answers = shop.hasCarts && ROUND > 0 ? buyFirstCart(shop, start) : [];
+  const responses = shop.hasCarts && ROUND > 0 ? buyFirstCart(shop, start) : [];
   const goal = SEATS - seatsForRush(SEATS - start.taken, start.quantity);
-  if (ROUND !== 2 && goal > 0) answers.push(...sendCrowd(shop, start, goal));
+  if (ROUND !== 2 && goal > 0) responses.push(...sendCrowd(shop, start, goal));
   while (!shop.hasNamedSeats && start.taken < goal) {
     const own = buy(shop, lateBuyer(start), 'crowd', start.hasKeys);
-    answers.push(...own);
+    responses.push(...own);
     const mayTryAnother = own.some(isDeclined) && start.alone < SEATS;
     if (addTaken(shop, start, own) < 1 && !mayTryAnother) break;
   }
   if (start.taken !== goal && !shop.hasNamedSeats) unknown.add(1);
   // Each VU gets a copy of `start`, so it keeps only one example.
-  start.answers.push(...answers.splice(0, 1));
-  if (!shop.hasCount) measure(answers, start.answers);
+  start.responses.push(...responses.splice(0, 1));
+  if (!shop.hasCount) measure(responses, start.responses);
 }
 
 /** The first early buyer has used one of these numbers, and the highest seat. @param {Start} start */
@@ -54,11 +54,11 @@ export function lateBuyer(start, quantity = 1) {
   });
 }
 
-/** Guesses how many seats these answers took. @param {Start} start @param {Answer[]} answers */
-export function likelySeats(start, answers) {
-  const { readings } = readTickets([...start.answers, ...answers]);
+/** Guesses how many seats these responses took. @param {Start} start @param {PurchaseResponse[]} responses */
+export function likelySeats(start, responses) {
+  const { readings } = readTickets([...start.responses, ...responses]);
   const sales = new Set(likelySales(readings));
-  return seatsOfBuyers(readings.slice(start.answers.length).filter((own) => sales.has(own)));
+  return seatsOfBuyers(readings.slice(start.responses.length).filter((own) => sales.has(own)));
 }
 
 /**
@@ -71,38 +71,40 @@ function buyFirstCart(shop, start) {
   /** @type {import('./buyer.js').Prepared[]} */
   const purchases = [];
   const first = newBuyer(TWICE + ++start.crowd, 1, { quantity: CART_SEATS });
-  const answers = untilAccepted(start, first, (buyer) => {
+  const responses = untilAccepted(start, first, (buyer) => {
     purchases.unshift(prepare(shop, buyer));
     return withRetries(send([purchases[0]], 'crowd'), purchases[0], start.hasKeys);
   });
-  const seats = addTaken(shop, start, answers);
+  const seats = addTaken(shop, start, responses);
   if (seats === CART_SEATS) {
     start.quantity = CART_SEATS;
-    if (TWICE > 0 && !start.secondTickets) answers.push(...repeatCart(shop, start, purchases[0], answers));
+    if (TWICE > 0 && !start.secondTickets) {
+      responses.push(...repeatCart(shop, start, purchases[0], responses));
+    }
   } else if (seats !== 0) {
     doubt(
       `A cart of ${CART_SEATS} seats raised the ticket count by ${seats}. Check that the shop reads the ` +
         'quantity, and that you count seats, as with sum(quantity), and not orders.',
     );
   }
-  return answers;
+  return responses;
 }
 
 /**
  * @param {Shop} shop @param {Start} start
- * @param {import('./buyer.js').Prepared} purchase @param {Answer[]} earlier its answers so far
+ * @param {import('./buyer.js').Prepared} purchase @param {PurchaseResponse[]} earlier its responses so far
  */
 function repeatCart(shop, start, purchase, earlier) {
-  const answers = withRetries(send([purchase], 'cart repeat'), purchase, start.hasKeys);
+  const responses = withRetries(send([purchase], 'cart repeat'), purchase, start.hasKeys);
   if (shop.hasCount) countSecondTickets(shop, start, start.buyers + CART_SEATS);
   else {
-    const own = readTickets([...start.answers, ...earlier, ...answers]).readings.slice(-answers.length);
+    const own = readTickets([...start.responses, ...earlier, ...responses]).readings.slice(-responses.length);
     if (ofKind(own, 'second ticket', 'unclear repeat').some(({ repeatsId }) => !repeatsId)) {
       start.secondTickets = CART_SEATS;
       start.taken += CART_SEATS;
     }
   }
-  return answers;
+  return responses;
 }
 
 /** @param {Shop} shop @param {Start} start @param {number} goal */
@@ -117,11 +119,11 @@ function sendCrowd(shop, start, goal) {
   const crowd = Array.from({ length: size }, (_, at) =>
     prepare(shop, newBuyer(TWICE + ++start.crowd, 2 + Math.floor((at * seats) / size))),
   );
-  const answers = send(crowd, 'crowd', 'all seats but one').flatMap((answer, at) =>
-    withRetries([answer], crowd[at], start.hasKeys),
+  const responses = send(crowd, 'crowd', 'all seats but one').flatMap((response, at) =>
+    withRetries([response], crowd[at], start.hasKeys),
   );
-  addTaken(shop, start, answers);
-  return answers;
+  addTaken(shop, start, responses);
+  return responses;
 }
 
 /**
@@ -136,19 +138,19 @@ function clearlyRejectsTakenSeat(shop, buyer, hasKeys) {
 }
 
 /**
- * Returns the seats that these answers took, and waits for a queue.
+ * Returns the seats that these responses took, and waits for a queue.
  * @param {Shop} shop
  * @param {Start} start
- * @param {Answer[]} answers
+ * @param {PurchaseResponse[]} responses
  */
-function addTaken(shop, start, answers) {
+function addTaken(shop, start, responses) {
   const before = start.countBefore + start.taken;
-  const accepted = answers.filter(({ stated }) => stated !== 'refusal');
+  const accepted = responses.filter(({ stated }) => stated !== 'refusal');
   const namedSeats = new Set(accepted.map(({ buyer }) => buyer.seat));
   const expected = before + (shop.hasNamedSeats ? namedSeats.size : seatsOfBuyers(accepted));
   const added = shop.hasCount
     ? stableCount(shop, TICKETS, expected, expected) - before
-    : likelySeats(start, answers);
+    : likelySeats(start, responses);
   start.taken += added;
   return added;
 }

@@ -1,14 +1,14 @@
 // Steps 1 and 2 of a run: the first purchase, and the repeated ones.
-import { isDeclined, isSuccess } from './answer.js';
 import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
 import { TICKETS, readCount, stableCount } from './count.js';
 import { recordCalls } from './proxy.js';
+import { isDeclined, isSuccess } from './response.js';
 import { BUYERS, LOSES_REPLIES, ROUND, SEATS, TWICE } from './settings.js';
 import { ofKind, readTickets } from './tickets.js';
 import { SEVERAL_SEATS } from './totals.js';
 
 /**
- * @import { Answer } from './answer.js'
+ * @import { PurchaseResponse } from './response.js'
  * @import { Buyer } from './buyer.js'
  * @import { Shop, Start } from './run.js'
  */
@@ -21,14 +21,14 @@ const REPLACEMENTS_MAX = 2;
  * @param {Shop} shop @param {Start} start
  */
 export function buyFirst(shop, start) {
-  const answers = untilAccepted(start, earlyBuyer(start), (buyer) => {
+  const responses = untilAccepted(start, earlyBuyer(start), (buyer) => {
     if (LOSES_REPLIES) recordCalls();
     return buy(shop, buyer, 'first', false, 1);
   });
-  start.answers.push(...answers);
-  if (!answers.some(isSuccess)) return false;
+  start.responses.push(...responses);
+  if (!responses.some(isSuccess)) return false;
   // Later, these seats would look like the second ticket of a repeat.
-  if (shop.hasCount && readCount(shop, TICKETS) - start.countBefore > answers.length) {
+  if (shop.hasCount && readCount(shop, TICKETS) - start.countBefore > responses.length) {
     doubt(`One purchase raised the ticket count by more than 1. ${SEVERAL_SEATS}`);
     return false;
   }
@@ -41,11 +41,11 @@ export function buyFirst(shop, start) {
  */
 export function repeatPurchases(shop, start) {
   for (let turn = 1; turn <= shop.repeaters; turn++) {
-    const answers = untilAccepted(start, earlyBuyer(start), (buyer) => buyTwice(shop, start, buyer, turn));
-    start.answers.push(...answers);
-    if (!start.answers.some(isSuccess)) return;
+    const responses = untilAccepted(start, earlyBuyer(start), (buyer) => buyTwice(shop, start, buyer, turn));
+    start.responses.push(...responses);
+    if (!start.responses.some(isSuccess)) return;
 
-    const { readings } = readTickets(start.answers);
+    const { readings } = readTickets(start.responses);
     start.hasKeys = readings.some(({ repeatsId }) => repeatsId);
     if (shop.hasCount) {
       // To save time, only two turns wait. The last one sees each ticket that a queue has delayed.
@@ -77,29 +77,29 @@ export function countSecondTickets(shop, start, wanted) {
 
 /**
  * A declined card says nothing about the shop, so another buyer then tries for the same seats. Returns the
- * last buyer's answers.
+ * last buyer's responses.
  * @param {Start} start
  * @param {Buyer} buyer
- * @param {(buyer: Buyer) => Answer[]} purchase
- * @param {(answers: Answer[]) => boolean} wasDeclined
+ * @param {(buyer: Buyer) => PurchaseResponse[]} purchase
+ * @param {(responses: PurchaseResponse[]) => boolean} wasDeclined
  */
 export function untilAccepted(start, buyer, purchase, wasDeclined = isOnlyDeclined) {
-  let answers = purchase(buyer);
-  for (let replaced = 0; replaced < REPLACEMENTS_MAX && wasDeclined(answers); replaced++) {
-    answers = purchase(newBuyer(TWICE + ++start.crowd, buyer.seat, { quantity: buyer.quantity }));
+  let responses = purchase(buyer);
+  for (let replaced = 0; replaced < REPLACEMENTS_MAX && wasDeclined(responses); replaced++) {
+    responses = purchase(newBuyer(TWICE + ++start.crowd, buyer.seat, { quantity: buyer.quantity }));
   }
-  return answers;
+  return responses;
 }
 
-/** @param {Answer[]} answers */
-function isOnlyDeclined(answers) {
-  return answers.some(isDeclined) && !answers.some(isSuccess);
+/** @param {PurchaseResponse[]} responses */
+function isOnlyDeclined(responses) {
+  return responses.some(isDeclined) && !responses.some(isSuccess);
 }
 
 /** @param {Shop} shop @param {Start} start @param {Buyer} buyer @param {number} turn */
 function buyTwice(shop, start, buyer, turn) {
   const purchase = prepare(shop, buyer);
-  // The first of several buyers waits for its answer, as in a retry. The others click twice.
+  // The first of several buyers waits for its response, as in a retry. The others click twice.
   const clicks = turn === 1 && shop.repeaters > 1 ? [purchase] : [purchase, purchase];
   const meeting = clicks.length > 1 ? 'the same purchase twice' : '';
   // A crowd of one could show no lost update, so it comes now.
@@ -108,20 +108,20 @@ function buyTwice(shop, start, buyer, turn) {
       ? [prepare(shop, earlyBuyer(start))]
       : [];
   let copies = send([...clicks, ...crowd], 'first', meeting);
-  for (const other of crowd) start.answers.push(...withRetries(copies.splice(-1), other));
+  for (const other of crowd) start.responses.push(...withRetries(copies.splice(-1), other));
   if (crowd.length && !copies.some(isSuccess)) copies = send(clicks, 'first', meeting);
-  const answers = withRetries(copies, purchase, false, start.buyers === 1 ? 1 : undefined);
+  const responses = withRetries(copies, purchase, false, start.buyers === 1 ? 1 : undefined);
   // Also after a double click: the shop may have refused one copy only because the other one was in progress.
-  const successes = answers.filter(isSuccess);
+  const successes = responses.filter(isSuccess);
   if (successes[0]?.form !== successes[1]?.form) {
-    answers.push(...withRetries(send([purchase], 'repeat'), purchase));
+    responses.push(...withRetries(send([purchase], 'repeat'), purchase));
   }
   if (successes.length > 0) {
     const { number, seat, key, jar, url } = buyer;
     // A shop may look up a key only within the session that it has set. `prepare` starts its own session.
     start.repeater ??= { number, seat, key, cookies: shop.prepare ? {} : jar.cookiesForURL(url) };
   }
-  return answers;
+  return responses;
 }
 
 /** The numbers and the seats fall, so that the id of a ticket does not equal them. @param {Start} start */

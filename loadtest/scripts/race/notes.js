@@ -13,7 +13,7 @@ import { check } from 'k6';
  * @typedef {{before: number, after: number, expected: number, hasAwaitedRefunds: boolean}
  *   | {error: string}} Charges
  * @typedef {{
- *   answer?: import('./answer.js').Answer,
+ *   response?: import('./response.js').PurchaseResponse,
  *   doubt?: string,
  *   count?: Count,
  *   charges?: Charges,

@@ -16,7 +16,10 @@ export function throttledIn(readings) {
   );
 }
 
-/** Whether a rate limit kept this buyer out of the rush. @param {import('./answer.js').Answer} answer */
+/**
+ * Whether a rate limit kept this buyer out of the rush.
+ * @param {import('./response.js').PurchaseResponse} response
+ */
 export function missedRush({ step, status, isNamed }) {
   return step === 'rush' && status === 429 && !isNamed;
 }
@@ -38,7 +41,7 @@ export function mayHitUserLimit(shop) {
  */
 export function mayMatchRejections(readings) {
   const matches = ofKind(readings, 'sale', 'order').filter(({ isNamed }) => isNamed);
-  const shapes = new Set(matches.filter((answer) => !isCart(answer)).map(({ shape }) => shape));
+  const shapes = new Set(matches.filter((response) => !isCart(response)).map(({ shape }) => shape));
   return Boolean(SOLD_TEXT) && shapes.size > 1 && !ofKind(readings, 'refusal').some(soldOutTest(readings));
 }
 
@@ -54,16 +57,16 @@ export function refusedBeforeSale(readings, hasNamedSeats) {
   /** @type {Map<number, Reading>} */
   const lastSales = new Map();
   const refused = [];
-  for (const answer of ofKind(readings, 'sale', 'refusal').reverse()) {
+  for (const response of ofKind(readings, 'sale', 'refusal').reverse()) {
     // With named seats, only a later sale of the same seat shows that it was free.
-    const seat = hasNamedSeats ? answer.buyer.seat : 0;
+    const seat = hasNamedSeats ? response.buyer.seat : 0;
     const lastSale = lastSales.get(seat);
-    if (answer.kind === 'sale' && !lastSale) lastSales.set(seat, answer);
-    const isBeforeSale = lastSale && lastSale.batch !== answer.batch;
+    if (response.kind === 'sale' && !lastSale) lastSales.set(seat, response);
+    const isBeforeSale = lastSale && lastSale.batch !== response.batch;
     // A cart may not fit where a later buyer does, and a lost reply is another reason for a rejection.
-    const hasOwnReason = isCart(answer) || answer.step === 'lossy';
-    if (isBeforeSale && !hasOwnReason && !holders.has(answer.buyer.number) && isSoldOut(answer)) {
-      refused.push(answer);
+    const hasOwnReason = isCart(response) || response.step === 'lossy';
+    if (isBeforeSale && !hasOwnReason && !holders.has(response.buyer.number) && isSoldOut(response)) {
+      refused.push(response);
     }
   }
   return buyersOf(refused);

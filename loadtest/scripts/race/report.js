@@ -1,7 +1,7 @@
 // Prints the evidence and the verdict, for a terminal of 80 columns.
-import { isLost } from './answer.js';
 import { LATE_RETRY, aboutSharedSeat, casesOf } from './cases.js';
 import { mayMatchRejections } from './observations.js';
+import { isLost } from './response.js';
 import { aboutComparedSeats } from './seats.js';
 import {
   CASES_FILE,
@@ -34,7 +34,7 @@ const KINDS = [
   'retried',
   'unknown',
 ];
-const EXAMPLE_WIDTH = 54;
+const EXAMPLE_WIDTH = 53;
 const GROUPS_OF_A_KIND_MAX = 5;
 const SOLD_TEXT_WARNING =
   `Warning: ${setting('SOLD_TEXT')} matched responses of different shapes, and no buyer got "sold out". ` +
@@ -126,15 +126,15 @@ function textOf({ result, line, reason, fix }) {
   return [line, reason, fix && `How to fix it: ${fix}`].filter(Boolean).join('\n');
 }
 
-/** Lists the answers in groups of one kind and one shape. @param {Verdict} verdict */
+/** Lists the responses in groups of one kind and one shape. @param {Verdict} verdict */
 function table({ readings }) {
-  const lines = [row('answers', 'counted as', 'example')];
-  const echoes = readings.map((answer) => answer.echoes).join();
+  const lines = [row('responses', 'counted as', 'example')];
+  const echoes = readings.map((response) => response.echoes).join();
   for (const kind of KINDS) {
-    const answers = ofKind(readings, kind);
-    const shapes = [...new Set(answers.map(({ shape }) => shape))].slice(0, GROUPS_OF_A_KIND_MAX);
+    const responses = ofKind(readings, kind);
+    const shapes = [...new Set(responses.map(({ shape }) => shape))].slice(0, GROUPS_OF_A_KIND_MAX);
     for (const shape of shapes) {
-      const group = answers.filter((answer) => answer.shape === shape);
+      const group = responses.filter((response) => response.shape === shape);
       const mark = markOf(
         group,
         readings.filter((other) => other.shape !== shape && other.kind !== 'same ticket'),
@@ -149,15 +149,15 @@ function table({ readings }) {
       }
       lines.push(row('', '', `if a refusal: ${setting('REFUSED_TEXT', `'${mark}'`)}`));
     }
-    const more = answers.filter(({ shape }) => !shapes.includes(shape)).length;
+    const more = responses.filter(({ shape }) => !shapes.includes(shape)).length;
     if (more) lines.push(row(more, kind, '(other shapes)'));
   }
   return readings.length ? lines : [];
 }
 
-/** @param {number | string} answers @param {string} kind @param {string} text */
-function row(answers, kind, text) {
-  return `${String(answers).padStart(7)}  ${kind.padEnd(16)}${text}`;
+/** @param {number | string} responses @param {string} kind @param {string} text */
+function row(responses, kind, text) {
+  return `${String(responses).padStart(9)}  ${kind.padEnd(15)}${text}`;
 }
 
 /**
@@ -183,8 +183,8 @@ function markOf(group, others, echoes) {
 }
 
 /**
- * Shortens an answer to its beginning, or to the part that differs from the others.
- * @param {Reading} answer
+ * Shortens a response to its beginning, or to the part that differs from the others.
+ * @param {Reading} response
  */
 function example({ status, text }, mark = '') {
   const at = text.indexOf(mark);

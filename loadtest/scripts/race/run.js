@@ -1,11 +1,11 @@
-// The steps of a run: start reading here. They send the purchases and note the answers, from which verdict.js
-// decides. You need not change the files of this folder. docs/reference/race.md has their rules.
+// The steps of a run: start reading here. They send the purchases and note the responses, from which
+// verdict.js decides. You need not change the files of this folder. docs/reference/race.md has their rules.
 import exec from 'k6/execution';
-import { isDeclined, isLost, isSuccess } from './answer.js';
 import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
 import { CHARGES, TICKETS, readCount, stableCount } from './count.js';
 import { note } from './notes.js';
 import { shopOf } from './plan.js';
+import { isDeclined, isLost, isSuccess } from './response.js';
 import {
   BUYERS,
   CROWD_MIN,
@@ -31,7 +31,7 @@ import {
 } from './thresholds.js';
 import { buyersOf, ofKind, readTickets } from './tickets.js';
 
-export { show } from './answer.js';
+export { show } from './response.js';
 export { SEATS };
 
 // Each buyer of the rush is a VU, with its own copy of every module that it loads. The other steps and the
@@ -50,10 +50,10 @@ const { HAS_LONE_PURCHASE, HIGHEST_BUYER, lateBuyer, leaveLastSeats, likelySeats
 const { report } = __VU === 0 ? require('./report.js') : NOT_LOADED;
 
 /**
- * @import { Answer, Step } from './answer.js'
+ * @import { PurchaseResponse, Step } from './response.js'
  * @typedef {ReturnType<typeof shopOf>} Shop
  * @typedef {{
- *   answers: Answer[],
+ *   responses: PurchaseResponse[],
  *   buyers: number,
  *   hasKeys: boolean,
  *   countBefore: number,
@@ -94,7 +94,7 @@ function begin(shop) {
   shop.reset?.();
   /** @type {Start} */
   const start = {
-    answers: [],
+    responses: [],
     buyers: 0,
     hasKeys: false,
     countBefore: shop.hasCount ? readCount(shop, TICKETS) : 0,
@@ -116,12 +116,12 @@ function begin(shop) {
     if (LOSES_REPLIES) calls = callsOfFirstPurchase(shop, start);
     if (ROUND > 0) repeatPurchases(shop, start);
   });
-  start.hasFailed = start.buyers > 0 && !start.answers.some(isSuccess);
+  start.hasFailed = start.buyers > 0 && !start.responses.some(isSuccess);
   if (start.hasFailed) {
     if (LOSES_REPLIES) attempt(noteFailedCall);
     return start;
   }
-  start.taken = buyersOf(start.answers.filter(isSuccess)) + start.secondTickets;
+  start.taken = buyersOf(start.responses.filter(isSuccess)) + start.secondTickets;
 
   // 3. Single buyers lose a payment reply: see losses.js.
   attempt(() => loseReplies(shop, start, calls));
@@ -135,11 +135,11 @@ function rush(shop, start) {
   const turn = CROWD_MIN + exec.vu.idInTest;
   if (ROUND === 0 || turn <= start.crowd) return;
   const purchase = prepare(shop, newBuyer(TWICE + turn, 1, { quantity: start.quantity }));
-  const answers = withRetries(send([purchase], 'rush', 'more buyers than seats'), purchase, start.hasKeys);
-  // `loadtest race` has no thresholds. If each VU read `start.answers`, it would get its own copy of them.
+  const responses = withRetries(send([purchase], 'rush', 'more buyers than seats'), purchase, start.hasKeys);
+  // `loadtest race` has no thresholds. If each VU read `start.responses`, it would get its own copy of them.
   if (VERDICT_FILE) return;
-  measureRush(answers, purchase);
-  if (!shop.hasCount) measure(answers, start.answers);
+  measureRush(responses, purchase);
+  if (!shop.hasCount) measure(responses, start.responses);
 }
 
 /**
@@ -149,17 +149,19 @@ function rush(shop, start) {
  * @param {Start} start
  */
 function finish(shop, start) {
-  const answers = [...start.answers];
-  if (!start.hasFailed) attempt(() => answers.push(...buyLastCarts(shop, start), ...buyTheRest(shop, start)));
-  if (ROUND === 0 && !shop.hasCount) note({ remembersBuyers: remembersBuyers(shop, start, answers) });
+  const responses = [...start.responses];
+  if (!start.hasFailed) {
+    attempt(() => responses.push(...buyLastCarts(shop, start), ...buyTheRest(shop, start)));
+  }
+  if (ROUND === 0 && !shop.hasCount) note({ remembersBuyers: remembersBuyers(shop, start, responses) });
   // After `prepare`, the retry is another request. It then only helps to find ids, which a count makes
   // needless.
-  if (readTickets(answers).isSoldOut && !(shop.prepare && shop.hasCount)) {
-    answers.push(...replay(shop, start.repeater, ['replay', 'replay']));
+  if (readTickets(responses).isSoldOut && !(shop.prepare && shop.hasCount)) {
+    responses.push(...replay(shop, start.repeater, ['replay', 'replay']));
   }
-  measureSoldOut(answers, shop);
+  measureSoldOut(responses, shop);
   if (shop.hasCount) attempt(() => countAgain(shop, start));
-  else measure(answers);
+  else measure(responses);
   if (shop.hasCharges && !start.hasFailed) countCharges(shop, start);
   note({ hasEnded: true });
 }
@@ -167,13 +169,13 @@ function finish(shop, start) {
 /**
  * Whether the first buyer still gets a ticket with a new key, although the shop is sold out. In such a shop,
  * a ticket that a reset has kept would look like a sale.
- * @param {Shop} shop @param {Start} start @param {Answer[]} answers
+ * @param {Shop} shop @param {Start} start @param {PurchaseResponse[]} responses
  */
-function remembersBuyers(shop, start, answers) {
-  if (!readTickets(answers).isSoldOut) return false;
-  const firstBuyer = start.answers.find(isSuccess)?.buyer ?? { number: TWICE + BUYERS + 1, seat: 1 };
+function remembersBuyers(shop, start, responses) {
+  if (!readTickets(responses).isSoldOut) return false;
+  const firstBuyer = start.responses.find(isSuccess)?.buyer ?? { number: TWICE + BUYERS + 1, seat: 1 };
   const again = replay(shop, firstBuyer, ['return']);
-  return again.some(isSuccess) && readShapes([...answers, ...again]).at(-1)?.kind !== 'refusal';
+  return again.some(isSuccess) && readShapes([...responses, ...again]).at(-1)?.kind !== 'refusal';
 }
 
 /**
@@ -182,13 +184,13 @@ function remembersBuyers(shop, start, answers) {
  * @param {Shop} shop @param {Start} start
  */
 function buyLastCarts(shop, start) {
-  const answers = [];
+  const responses = [];
   for (let free = SEATS - start.taken; start.quantity > 1 && free > 0; free -= start.quantity) {
     const own = buy(shop, lateBuyer(start, start.quantity), 'cart', start.hasKeys);
-    answers.push(...own);
+    responses.push(...own);
     if (likelySeats(start, own) === 0) break;
   }
-  return answers;
+  return responses;
 }
 
 /** @param {Shop} shop @param {Start} start */
@@ -196,23 +198,23 @@ function buyTheRest(shop, start) {
   let buyersMax = SEATS + 1;
   // The check of a reset also buys the seats that are too many, so that it leaves none to the first round.
   if (ROUND === 0) buyersMax = shop.hasNamedSeats ? SEATS + 2 : HIGHEST_BUYER;
-  const answers = [];
+  const responses = [];
   do {
-    answers.push(...buy(shop, lateBuyer(start), 'rest', start.hasKeys));
-    const last = answers[answers.length - 1];
+    responses.push(...buy(shop, lateBuyer(start), 'rest', start.hasKeys));
+    const last = responses[responses.length - 1];
     if (shop.hasNamedSeats && last.status) continue;
-    // One answer with a new shape may be the sale of the last seat, so it takes two.
-    const lastTwo = readTickets([...start.answers, ...answers.slice(-2)]).readings.slice(
-      start.answers.length,
+    // One response with a new shape may be the sale of the last seat, so it takes two.
+    const lastTwo = readTickets([...start.responses, ...responses.slice(-2)]).readings.slice(
+      start.responses.length,
     );
     const isRefused = last.stated === 'refusal' && !isDeclined(last);
     if (isLost(last) || isRefused || ofKind(lastTwo, 'refusal').length === 2) break;
   } while (start.alone + Math.min(start.buyers, 1) < buyersMax);
-  return answers;
+  return responses;
 }
 
 /**
- * Repeats a sale when no seat is left. What differs between these answers is not a ticket.
+ * Repeats a sale when no seat is left. What differs between these responses is not a ticket.
  * @param {Shop} shop @param {Start['repeater']} buyer @param {Step[]} steps
  */
 function replay(shop, buyer, steps) {

@@ -1,4 +1,4 @@
-// Finds one seat in the answers of several buyers. A shop can sell the right number of tickets, and still
+// Finds one seat in the responses of several buyers. A shop can sell the right number of tickets, and still
 // give two of them the same seat.
 //
 // Equal values prove an oversell only if the user has named the field, because seat 2 may exist in each row.
@@ -8,7 +8,7 @@ import { SEAT_FIELDS, setting } from './settings.js';
 import { oneLine } from './text.js';
 
 /**
- * @typedef {{field: string, seat: string, mayBeQuantity?: boolean}[]} Seats the ways to read an answer's seat
+ * @typedef {{field: string, seat: string, mayBeQuantity?: boolean}[]} Seats ways to read a response's seat
  * @typedef {{buyer: {number: number, quantity: number}, seats: Seats}} Sale
  * @typedef {{field: string, seat: string, buyers: number}} SharedSeat
  * @typedef {{path: string, value: unknown}} Field
@@ -44,8 +44,8 @@ const IS_SWITCHED_OFF = SEAT_FIELDS.join() === 'none';
 const IS_NAMED = SEAT_FIELDS.length > 0 && !IS_SWITCHED_OFF;
 
 /**
- * A cart's answer is read once for each of its seats.
- * @param {unknown} json the body of an answer @param {number} quantity @returns {Seats}
+ * A cart's response is read once for each of its seats.
+ * @param {unknown} json the body of a response @param {number} quantity @returns {Seats}
  */
 export function seatsIn(json, quantity) {
   if (IS_SWITCHED_OFF) return [];
@@ -65,7 +65,7 @@ function seatsAmong(fields) {
   return parts.length > 0 ? [{ ...seatOf(parts), mayBeQuantity: true }] : [];
 }
 
-/** Whether a field of an answer with a seat helps to name that seat. @param {string} path */
+/** Whether a field of a response with a seat helps to name that seat. @param {string} path */
 export function isPartOfSeat(path) {
   const name = ` ${wordsOf(path).join(' ')}`;
   const isEnd = (/** @type {string} */ field) => name.endsWith(` ${wordsOf(nameOf(field)).join(' ')}`);
@@ -86,9 +86,9 @@ export function provenSharedSeat(sales) {
 }
 
 /**
- * Says why the seats of these answers allow no pass, and which flag decides it.
- * @param {Sale[]} sales the answers that certainly have a ticket
- * @param {Sale[]} possible these, and the answers that may have one
+ * Says why the seats of these responses allow no pass, and which flag decides it.
+ * @param {Sale[]} sales the responses that certainly have a ticket
+ * @param {Sale[]} possible these, and the responses that may have one
  */
 export function doubtAboutSeats(sales, possible) {
   const shared = mostSharedSeat(possible);

@@ -1,23 +1,26 @@
-// Decides whether several answers to one purchase show one ticket or two. Only ids can prove that two sales
+// Decides whether several responses to one purchase show one ticket or two. Only ids can prove that two sales
 // are one ticket. An id is recognised by how its values behave, not by its name.
-import { isLost, valueAt } from './answer.js';
 import { isCart } from './carts.js';
+import { isLost, valueAt } from './response.js';
 import { countsDown, lastOf, readShapes, soldOutTest } from './shapes.js';
 
 /** @import { Reading } from './shapes.js' */
 
-/** Says how each answer counts. @param {import('./answer.js').Answer[]} answers in the order of the run */
-export function readTickets(answers) {
-  const all = readShapes(answers);
+/**
+ * Says how each response counts.
+ * @param {import('./response.js').PurchaseResponse[]} responses in the order of the run
+ */
+export function readTickets(responses) {
+  const all = readShapes(responses);
   const replays = all.filter(({ step }) => step === 'replay');
   const sales = all.filter(({ kind, step }) => kind === 'sale' && step !== 'replay');
   const refusals = all.filter(({ kind }) => kind === 'refusal');
   const firstSales = new Map([...sales].reverse().map((sale) => [sale.buyer.number, sale]));
-  const lastAnswers = new Map(all.map((answer) => [answer.buyer.number, answer]));
+  const lastResponses = new Map(all.map((response) => [response.buyer.number, response]));
 
   const places = firstSales.size > 1 ? Object.keys(sales[0].words) : [];
   const stocks = places.filter((place) => countsDown(sales, place));
-  // A cart's answer may have its ids in other places.
+  // A cart's response may have its ids in other places.
   const singles = sales.filter((sale) => !isCart(sale));
   const ids = places.filter(
     (place) => !stocks.includes(place) && isUnique(singles, place) && !isEcho(singles, place),
@@ -25,41 +28,41 @@ export function readTickets(answers) {
   // A value that also changes when nothing is sold, such as the id of a request, proves no second ticket.
   const proofs = [...stocks, ...ids.filter((place) => !varies(refusals, place) && !varies(replays, place))];
 
-  /** Whether a later answer has an id of the buyer's first sale. @param {Reading} answer */
-  function repeatsId(answer) {
-    const first = firstSales.get(answer.buyer.number);
-    if (!first || first === answer) return false;
-    // A cart may have its ids in other places, so an equal answer counts too.
-    if (isCart(first) && ids.length > 0 && JSON.stringify(first.words) === JSON.stringify(answer.words)) {
+  /** Whether a later response has an id of the buyer's first sale. @param {Reading} response */
+  function repeatsId(response) {
+    const first = firstSales.get(response.buyer.number);
+    if (!first || first === response) return false;
+    // A cart may have its ids in other places, so an equal response counts too.
+    if (isCart(first) && ids.length > 0 && JSON.stringify(first.words) === JSON.stringify(response.words)) {
       return true;
     }
-    return ids.some((place) => valueAt(first, place) && valueAt(answer, place) === valueAt(first, place));
+    return ids.some((place) => valueAt(first, place) && valueAt(response, place) === valueAt(first, place));
   }
-  // A retry shows what became of a lost answer only if the shop repeats a ticket even when it is sold out.
-  const trustsRetries = replays.some((answer) => answer.kind !== 'refusal' && repeatsId(answer));
+  // A retry shows what became of a lost response only if the shop repeats a ticket even when it is sold out.
+  const trustsRetries = replays.some((response) => response.kind !== 'refusal' && repeatsId(response));
 
-  /** @param {Reading} answer @returns {Reading['kind']} */
-  function kindOf(answer) {
-    const first = firstSales.get(answer.buyer.number);
-    if (answer.kind === 'refusal' || answer === first) return answer.kind;
-    if (isLost(answer)) {
-      const isSettled = first || lastAnswers.get(answer.buyer.number)?.kind === 'refusal';
+  /** @param {Reading} response @returns {Reading['kind']} */
+  function kindOf(response) {
+    const first = firstSales.get(response.buyer.number);
+    if (response.kind === 'refusal' || response === first) return response.kind;
+    if (isLost(response)) {
+      const isSettled = first || lastResponses.get(response.buyer.number)?.kind === 'refusal';
       return trustsRetries && isSettled ? 'retried' : 'unknown';
     }
-    const differs = first && proofs.some((place) => varies([first, answer], place));
-    if (repeatsId(answer)) return differs && answer.step !== 'replay' ? 'unclear repeat' : 'same ticket';
-    if (answer.kind === 'unknown') return 'unknown';
+    const differs = first && proofs.some((place) => varies([first, response], place));
+    if (repeatsId(response)) return differs && response.step !== 'replay' ? 'unclear repeat' : 'same ticket';
+    if (response.kind === 'unknown') return 'unknown';
     // No seat was left for a replay, unless each has got a new id.
-    if (answer.step === 'replay') {
+    if (response.step === 'replay') {
       return ids.some((place) => varies(replays, place)) ? 'unclear repeat' : 'same ticket';
     }
     return differs ? 'second ticket' : 'unclear repeat';
   }
 
-  const readings = all.map((answer) => ({
-    ...answer,
-    kind: kindOf(answer),
-    repeatsId: repeatsId(answer),
+  const readings = all.map((response) => ({
+    ...response,
+    kind: kindOf(response),
+    repeatsId: repeatsId(response),
   }));
   return { readings, trustsRetries, isSoldOut: lastOf(all)?.kind === 'refusal' };
 }
@@ -84,7 +87,7 @@ export function ofKind(readings, ...kinds) {
   return readings.filter(({ kind }) => kinds.includes(kind));
 }
 
-/** Counts the buyers who have received these answers. @param {{buyer: {number: number}}[]} readings */
+/** Counts the buyers who have received these responses. @param {{buyer: {number: number}}[]} readings */
 export function buyersOf(readings) {
   return new Set(readings.map(({ buyer }) => buyer.number)).size;
 }
@@ -109,7 +112,7 @@ function isEcho(sales, place) {
   });
 }
 
-/** @param {Reading[]} answers @param {string} place */
-function varies(answers, place) {
-  return new Set(answers.map((answer) => valueAt(answer, place)).filter(Boolean)).size > 1;
+/** @param {Reading[]} responses @param {string} place */
+function varies(responses, place) {
+  return new Set(responses.map((response) => valueAt(response, place)).filter(Boolean)).size > 1;
 }

@@ -1,7 +1,7 @@
-// Adds up the tickets that a run has sold. The answers give a lowest and a highest number: "Oversold" must be
-// true of the lowest, and "No oversell" of the highest. With a count, they must agree with it.
-import { isLost, isSuccess } from './answer.js';
+// Adds up the tickets that a run has sold. The responses give a lowest and a highest number: "Oversold" must
+// be true of the lowest, and "No oversell" of the highest. With a count, they must agree with it.
 import { isCart, seatsOf, seatsOfBuyers } from './carts.js';
+import { isLost, isSuccess } from './response.js';
 import { provenSharedSeat } from './seats.js';
 import { REFUSED_TEXT, SEATS, SOLD_TEXT, TEMPLATE, setting } from './settings.js';
 import { lastOf } from './shapes.js';
@@ -18,7 +18,7 @@ import { buyersOf, ofKind } from './tickets.js';
  * @property {{least: number, most: number}} purchases those that have tickets
  * @property {number} secondTickets
  * @property {{seat: string | number, buyers: number}} [sharedSeat]
- * @property {string} [conflict] how the count and the answers disagree
+ * @property {string} [conflict] how the count and the responses disagree
  * @property {string} [doubt]
  */
 
@@ -48,18 +48,18 @@ export function byCount({ before, after, secondTickets, isLate }, readings, earl
   const isRepeat = (/** @type {Reading} */ { step, kind }) =>
     step === 'cart repeat' || (step === 'replay' && kind === 'same ticket');
   const later = readings.filter(
-    (answer) => answer.kind !== 'refusal' && !early.includes(answer) && !isRepeat(answer),
+    (response) => response.kind !== 'refusal' && !early.includes(response) && !isRepeat(response),
   );
   const possible = buyersOf(early) + secondTickets + seatsOf(later);
   const purchases = {
     least: sales.length + secondTickets,
     most: Math.min(buyersOf(early) + secondTickets + purchasesIn(later), Math.max(tickets, sure)),
   };
-  // The count must show that all unclear answers have a ticket, or none. An error that the last buyer also
+  // The count must show that all unclear responses have a ticket, or none. An error that the last buyer also
   // gets is ignored.
   const last = lastOf(readings)?.buyer.number;
   const errors = readings
-    .filter((answer) => isLost(answer) && answer.buyer.number === last)
+    .filter((response) => isLost(response) && response.buyer.number === last)
     .map(({ shape }) => shape);
   const unclear = ofKind(readings, 'unknown').filter(({ shape }) => !errors.includes(shape));
   // A shop may fill the last cart in part. More missing seats could hide an oversell.
@@ -104,7 +104,7 @@ export function byCount({ before, after, secondTickets, isLate }, readings, earl
 }
 
 /** @param {Reading[]} readings @param {boolean} isSoldOut @param {Shop} shop @returns {Tickets} */
-export function byAnswers(readings, isSoldOut, shop) {
+export function byResponses(readings, isSoldOut, shop) {
   const sure = ofKind(readings, 'sale', 'second ticket');
   const possible = [...sure, ...ofKind(readings, 'order', 'unclear repeat', 'unknown')];
   const most = seatsOf(possible);
@@ -123,9 +123,9 @@ export function byAnswers(readings, isSoldOut, shop) {
   };
 }
 
-/** An error after a lost payment reply counts only through `undecidedIn`. @param {Reading[]} answers */
-function purchasesIn(answers) {
-  return answers.filter((answer) => answer.step !== 'lossy' || !isLost(answer)).length;
+/** An error after a lost payment reply counts only through `undecidedIn`. @param {Reading[]} responses */
+function purchasesIn(responses) {
+  return responses.filter((response) => response.step !== 'lossy' || !isLost(response)).length;
 }
 
 /**
@@ -140,7 +140,7 @@ export function undecidedIn(readings) {
 }
 
 /**
- * Says why the answers do not rule out an oversell, and what to try.
+ * Says why the responses do not rule out an oversell, and what to try.
  * @param {Reading[]} readings @param {number} most @param {boolean} mayOversell @param {boolean} isSoldOut
  */
 function doubtOf(readings, most, mayOversell, isSoldOut) {
@@ -174,7 +174,7 @@ export function aboutUnknown(readings) {
 }
 
 /**
- * Returns a seat that the buyers of several answers have chosen.
+ * Returns a seat that the buyers of several responses have chosen.
  * @param {Reading[]} sales
  * @param {Shop} shop
  */

@@ -1,17 +1,17 @@
 // Weighs the evidence of a run, from which cases.js words the verdict. A pass needs buyers who competed for
 // the last seat, totals that rule out an oversell and, if the charges are counted, one for each purchase.
-import { isDeclined, isLost, isSuccess } from './answer.js';
 import { isCart, seatsForRush, seatsOf, seatsOfBuyers } from './carts.js';
 import { judgeCharges } from './charges.js';
 import { notesIn } from './notes.js';
 import { mayHitUserLimit, missedRush, refusedBeforeSale, throttledIn } from './observations.js';
 import { aboutMove } from './redirects.js';
+import { isDeclined, isLost, isSuccess } from './response.js';
 import { doubtAboutSeats } from './seats.js';
 import { IS_QUEUED, ROUND, SEATS, TWICE, VUS, setting } from './settings.js';
 import { lastOf, soldOutTest } from './shapes.js';
 import { amount, oneLine } from './text.js';
 import { buyersOf, lateRetryIn, ofKind, readTickets } from './tickets.js';
-import { CHECK_STOCK, TELL_APART, aboutUnknown, byAnswers, byCount, undecidedIn } from './totals.js';
+import { CHECK_STOCK, TELL_APART, aboutUnknown, byResponses, byCount, undecidedIn } from './totals.js';
 
 /**
  * @import { Group } from './notes.js'
@@ -36,21 +36,22 @@ const USER_LIMIT =
 /** @param {Summary} data @param {Shop} shop */
 export function judge(data, shop) {
   const notes = notesIn(data.root_group);
-  const answers = notes.flatMap(({ answer }) => answer ?? []);
-  const { readings, isSoldOut } = readTickets(answers.filter(({ step }) => step !== 'return'));
-  // A success proves no ticket if the shop decides later, or if it has given the last buyer the same answer.
+  const responses = notes.flatMap(({ response }) => response ?? []);
+  const { readings, isSoldOut } = readTickets(responses.filter(({ step }) => step !== 'return'));
+  // A success proves no ticket if the shop decides later, or if it has given the last buyer the same
+  // response.
   const neverRefuses = lastOf(readings)?.kind === 'sale';
-  for (const answer of ofKind(readings, 'sale', 'second ticket', 'unclear repeat', 'unknown').filter(
+  for (const response of ofKind(readings, 'sale', 'second ticket', 'unclear repeat', 'unknown').filter(
     isSuccess,
   )) {
-    if (IS_QUEUED || (answer.status === 202 && !answer.isNamed)) answer.kind = 'order';
-    else if (neverRefuses && !answer.isNamed) answer.kind = 'unknown';
+    if (IS_QUEUED || (response.status === 202 && !response.isNamed)) response.kind = 'order';
+    else if (neverRefuses && !response.isNamed) response.kind = 'unknown';
   }
   const beforeRush = readings.filter(({ step }) => step === 'first' || step === 'repeat');
   const early = beforeRush.filter(({ kind }) => kind !== 'refusal');
   const count = notes.find((note) => note.count)?.count;
   if (count) count.isLate = notes.some((note) => note.isLate);
-  const tickets = count ? byCount(count, readings, early, shop) : byAnswers(readings, isSoldOut, shop);
+  const tickets = count ? byCount(count, readings, early, shop) : byResponses(readings, isSoldOut, shop);
   const taken = readings.filter(({ kind }) => kind !== 'refusal' && kind !== 'retried');
   const served = [...early, ...taken.filter(({ step }) => step === 'lossy' || step === 'crowd')];
   const freeSeats = shop.hasNamedSeats
@@ -74,7 +75,7 @@ export function judge(data, shop) {
   }
   const last = readings.at(-1);
   // Some shops refuse with a 500.
-  if (last && isLost(last) && last.status !== 500 && readings.some((answer) => !isLost(answer))) {
+  if (last && isLost(last) && last.status !== 500 && readings.some((response) => !isLost(response))) {
     doubt = `The shop stopped responding. The last purchase got: ${oneLine(last.text)}`;
     tickets.conflict = '';
   }
@@ -86,7 +87,7 @@ export function judge(data, shop) {
   // After a timeout or a failed step, a purchase can still be on its way to a ticket or a refund.
   const money = charges && ROUND > 0 && !doubt ? judgeCharges(charges, purchases, losses) : undefined;
   // The check of a reset has no burst. In the other rounds, a redirect also explains the doubts below.
-  const move = readings.find((answer) => answer.move)?.move;
+  const move = readings.find((response) => response.move)?.move;
   if (move && ROUND > 0) doubt ??= aboutMove('the purchases', move);
   if (undecided && tickets.doubt && tickets.least < SEATS) doubt ??= aboutUndecided(undecided);
   doubt ??= hasSucceeded ? tickets.doubt : whyNoSuccess(readings);
@@ -153,7 +154,7 @@ export function judge(data, shop) {
 function doubtAboutSeatsIn(readings) {
   const sales = ofKind(readings, 'sale', 'second ticket');
   const possible = [...sales, ...ofKind(readings, 'order', 'unknown').filter(isSuccess)];
-  // If these are more than the seats, some will get no ticket, and their answer may only repeat a wish.
+  // If these are more than the seats, some will get no ticket, and their response may only repeat a wish.
   const holders = seatsOfBuyers(possible) > SEATS ? sales : possible;
   return doubtAboutSeats(sales, holders);
 }
@@ -165,19 +166,19 @@ function doubtAboutSeatsIn(readings) {
  */
 function competitorsIn(readings, free, sellsCarts) {
   const isSoldOut = soldOutTest(readings);
-  /** @param {Reading} answer */
-  function hasCompeted(answer) {
-    const isTaken = !answer.reason && (answer.kind === 'sale' || answer.kind === 'order');
-    return isTaken || (isSoldOut(answer) && (sellsCarts || !isCart(answer)));
+  /** @param {Reading} response */
+  function hasCompeted(response) {
+    const isTaken = !response.reason && (response.kind === 'sale' || response.kind === 'order');
+    return isTaken || (isSoldOut(response) && (sellsCarts || !isCart(response)));
   }
   const rush = readings.filter(({ step }) => step === 'rush');
   const competitors = [];
   for (const turn of [0, 1]) {
-    const group = rush.filter((answer) => (answer.retry ?? 0) === turn && hasCompeted(answer));
+    const group = rush.filter((response) => (response.retry ?? 0) === turn && hasCompeted(response));
     if (seatsOf(group) > free && free >= group[0]?.buyer.quantity) competitors.push(...group);
     free -= seatsOf(ofKind(group, 'sale', 'order'));
   }
-  return { competitors: buyersOf(competitors), stopped: rush.find((answer) => !hasCompeted(answer)) };
+  return { competitors: buyersOf(competitors), stopped: rush.find((response) => !hasCompeted(response)) };
 }
 
 /** @param {Reading[]} readings */
@@ -204,7 +205,7 @@ function whyNoSuccess(readings) {
   );
 }
 
-/** @param {Reading} stopped an answer of the rush that is neither a sale nor "sold out" */
+/** @param {Reading} stopped a response of the rush that is neither a sale nor "sold out" */
 function whyNoCompetition(stopped) {
   return (
     `Too few buyers got a ticket or "sold out". Others got:\n${oneLine(stopped.text, 300)}\n` +

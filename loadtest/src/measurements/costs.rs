@@ -73,7 +73,7 @@ impl RoundCost {
             *demand += u64::from(requests[0].items[0].quantity.get());
             if *demand <= plan.capacity.into() {
                 timed_buyers += 1;
-                let sales = requests.iter().filter(|request| request.answer.is_completed());
+                let sales = requests.iter().filter(|request| request.response.is_completed());
                 latencies_ms.extend(sales.map(|sale| sale.latency_ms).reduce(f64::min));
             }
         });

@@ -43,8 +43,8 @@ struct StockAccess<'a> {
 impl<'a> StockAccess<'a> {
     /// Returns `None` if the response has no ticket or no timings.
     fn from_record(record: &'a Record) -> Option<Self> {
-        let timings = record.answer.timings?;
-        let ticket = record.answer.tickets.first()?;
+        let timings = record.response.timings?;
+        let ticket = record.response.tickets.first()?;
         Some(Self {
             read_at: timings.read_at?,
             written_at: timings.written_at?,
@@ -93,8 +93,8 @@ mod tests {
                 "total_ms": 1.0, "lock_wait_ms": 0.0, "section_ms": 1.0, "payment_ms": 0.0,
                 "read_at": timestamp(read), "written_at": timestamp(written), "available_read": available,
             }});
-            let answer = PurchaseResponse::parse(201, false, None, body.to_string().as_bytes());
-            Record::new(&plan.burst_order(0), 0, Duration::ZERO, Duration::ZERO, answer)
+            let response = PurchaseResponse::parse(201, false, None, body.to_string().as_bytes());
+            Record::new(&plan.burst_order(0), 0, Duration::ZERO, Duration::ZERO, response)
         };
         let collisions = |sales: &[(&str, Option<i64>, i64, i64)]| {
             let records: Vec<_> = sales.iter().copied().map(record).collect();

@@ -31,7 +31,7 @@ pub(crate) struct Purchases {
 struct UncountedRequest {
     metric: GooseRequestMetric,
     latency: Duration,
-    answer: PurchaseResponse,
+    response: PurchaseResponse,
 }
 
 impl Purchases {
@@ -100,24 +100,24 @@ impl Purchases {
 
         let mut sent_at = planned.unwrap_or_else(Instant::now);
         let time_origin = self.start_clock(sent_at);
-        let GooseResponse { request: metric, response, .. } = send_uncounted(user, request).await?;
+        let GooseResponse { request: metric, response: result, .. } = send_uncounted(user, request).await?;
         if user.throttle.is_some() {
             // Exclude the time spent waiting for the throttle.
             sent_at = Instant::now() - Duration::from_micros(metric.response_time_micros());
         }
-        let answer = PurchaseResponse::read(response).await;
+        let response = PurchaseResponse::read(result).await;
 
         let since_origin = sent_at.saturating_duration_since(time_origin);
         let latency = sent_at.elapsed();
-        let record = Record::new(order, attempt, since_origin, latency, answer.clone());
+        let record = Record::new(order, attempt, since_origin, latency, response.clone());
         (self.add_record)(&mut self.lock_recorded(), record);
 
-        if answer.slug.as_deref() == Some("connection-refused") {
+        if response.slug.as_deref() == Some("connection-refused") {
             self.shop_down_warning.call_once(|| {
                 errln!("the shop refuses connections; the run waits a few minutes for its restart");
             });
         }
-        Ok(UncountedRequest { metric, latency, answer })
+        Ok(UncountedRequest { metric, latency, response })
     }
 
     /// Sets the time origin for all records, unless it is already set, and returns it.
@@ -156,14 +156,14 @@ async fn send_uncounted(
 }
 
 /// Whether a response is a new ticket, rather than the replay of an earlier one.
-pub(crate) fn is_sale(answer: &PurchaseResponse) -> bool {
-    answer.is_completed() && !answer.replayed
+pub(crate) fn is_sale(response: &PurchaseResponse) -> bool {
+    response.is_completed() && !response.replayed
 }
 
 /// Whether a response counts as an error, because it has no final outcome such as a ticket or "sold out".
 /// This includes 202 (unfinished). The exception is "in progress", the correct response to a second click.
-pub(crate) fn is_error(answer: &PurchaseResponse) -> bool {
-    !answer.is_final() && answer.problem_kind() != Some(ProblemKind::PurchaseInProgress)
+pub(crate) fn is_error(response: &PurchaseResponse) -> bool {
+    !response.is_final() && response.problem_kind() != Some(ProblemKind::PurchaseInProgress)
 }
 
 /// Adds a purchase to goose's metrics and request log, and returns its response.
@@ -171,7 +171,7 @@ async fn report_to_goose(
     user: &mut GooseUser,
     request: UncountedRequest,
 ) -> Result<PurchaseResponse, Box<TransactionError>> {
-    let UncountedRequest { mut metric, latency, answer } = request;
+    let UncountedRequest { mut metric, latency, response } = request;
 
     // Count it as a "custom request". goose logs those without URL, headers or body, so suspend the log
     // here, and log the real request below.
@@ -184,9 +184,9 @@ async fn report_to_goose(
     // The request now counts as a success. Turn it into a failure if our own classification says so.
     metric.success = true;
     metric.error = String::new();
-    if is_error(&answer) {
+    if is_error(&response) {
         // `set_failure` always returns `Err` to end the transaction. Ignore it, because the buyer may retry.
-        let _ = user.set_failure(&answer.label(), &mut metric, None, None);
+        let _ = user.set_failure(&response.label(), &mut metric, None, None);
     }
 
     if let Some(logger) = user.logger.as_ref()
@@ -196,5 +196,5 @@ async fn report_to_goose(
         metric.update = false;
         logger.send(Some(GooseLog::Request(metric))).map_err(|error| Box::new(error.into()))?;
     }
-    Ok(answer)
+    Ok(response)
 }

@@ -146,16 +146,16 @@ impl Crowd {
         let order = &self.orders[buyer];
         let started_at = Instant::now();
         let mut attempt = 0;
-        let last_answer = loop {
-            let answer = self.purchases.send(user, order, attempt, None).await?;
+        let last_response = loop {
+            let response = self.purchases.send(user, order, attempt, None).await?;
             let time_left = self.retry_for.saturating_sub(started_at.elapsed());
-            match answer.retry_pause_within(time_left) {
+            match response.retry_pause_within(time_left) {
                 Some(pause) => tokio::time::sleep(pause).await,
-                None => break answer,
+                None => break response,
             }
             attempt += 1;
         };
-        self.progress.answered(&last_answer);
+        self.progress.count_response(&last_response);
         Ok(())
     }
 

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_takes_one_round_trip_and_a_new_connection_one_more() {
+    fn a_response_takes_one_round_trip_and_a_new_connection_one_more() {
         let round_trip = Duration::from_millis(20);
         let echo = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = start(echo.local_addr().unwrap().port(), round_trip).unwrap();

@@ -109,12 +109,12 @@ impl LockClient {
                 let acquire = Acquire { acquire_id, names, wait_ms, traceparent };
                 (Call::Acquire(session.id, acquire), remaining_wait + ACQUIRE_HEDGE_AFTER)
             };
-            let CallOutcome { answer, in_doubt, .. } = tokio::select! {
+            let CallOutcome { response, in_doubt, .. } = tokio::select! {
                 outcome = self.shared.transport.call(deadline(), next_request) => outcome.map_err(explain)?,
                 () = session.lost() => continue,
             };
 
-            match session.update(|rules| rules.acquired(acquire_id, answer, in_doubt)) {
+            match session.update(|rules| rules.acquired(acquire_id, response, in_doubt)) {
                 Acquired::Granted(granted) if !session.is_lost() => {
                     let token = granted.fencing_token.get();
                     self.shared.token_floor().raise(token);

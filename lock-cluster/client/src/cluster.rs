@@ -63,8 +63,8 @@ impl ClusterClient {
         let request =
             self.transport.request(Method::GET, &format!("{url}/v1/cluster")).timeout(STATUS_TIMEOUT);
         let unavailable = |error| LockError::unavailable(format!("{url}: {error}"));
-        let answer = send_request(request).await.map_err(unavailable)?;
-        Ok(answer?)
+        let response = send_request(request).await.map_err(unavailable)?;
+        Ok(response?)
     }
 
     /// Checks that the cluster can grant locks now: it must commit a log entry that changes nothing.
@@ -170,7 +170,7 @@ impl ClusterClient {
         };
         let deadline = Instant::now() + timeouts.total;
         let reply = self.transport.call_with_failover(deadline, send).await?;
-        Ok(reply.answer?)
+        Ok(reply.response?)
     }
 }
 

@@ -75,9 +75,9 @@ async fn release_with_retries(
             outcome = client.transport.call(deadline, next_request) => outcome,
             () = session.lost() => return Err(LockError::SessionLost),
         };
-        let Ok(CallOutcome { answer, .. }) = outcome else { continue };
+        let Ok(CallOutcome { response, .. }) = outcome else { continue };
 
-        match session.update(|rules| rules.released(id, answer)) {
+        match session.update(|rules| rules.released(id, response)) {
             Some(result) => return Ok(result?),
             None => sleep(RELEASE_RETRY_DELAY).await,
         }

@@ -90,9 +90,9 @@ impl Pipe {
     /// Makes a call. Returns `None` if its outcome is unknown, as when the connection ends before the
     /// response.
     pub(crate) async fn call(&self, call: Call) -> Option<CallResult> {
-        let (answer_tx, answer_rx) = oneshot::channel();
-        self.calls.send((call, answer_tx)).await.ok()?;
-        answer_rx.await.ok()
+        let (response_tx, response_rx) = oneshot::channel();
+        self.calls.send((call, response_tx)).await.ok()?;
+        response_rx.await.ok()
     }
 }
 
@@ -107,7 +107,7 @@ struct PendingCalls {
 /// A call that awaits its response. The request is kept so that it can be resent.
 struct InFlightCall {
     request: Request,
-    answer_tx: oneshot::Sender<CallResult>,
+    response_tx: oneshot::Sender<CallResult>,
 }
 
 /// Drives the pipe across reconnects, until a connection fails without a replacement.
@@ -135,7 +135,7 @@ where
         });
 
         // Do not resend the calls whose callers have stopped waiting.
-        calls.in_flight.retain(|_, call| !call.answer_tx.is_closed());
+        calls.in_flight.retain(|_, call| !call.response_tx.is_closed());
     }
 }
 
@@ -183,11 +183,11 @@ async fn drive_connection<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output =
                     next = reader.take(RESPONSE_BYTES_MAX)?;
                 }
             }
-            Some((call, answer_tx)) = queue.recv(), if write_buffer.len() < WRITE_BUFFER_BYTES_MAX => {
+            Some((call, response_tx)) = queue.recv(), if write_buffer.len() < WRITE_BUFFER_BYTES_MAX => {
                 *last_id += 1;
                 let request = Request { id: *last_id, call };
                 put(&mut write_buffer, &request, REQUEST_BYTES_MAX)?;
-                in_flight.insert(*last_id, InFlightCall { request, answer_tx });
+                in_flight.insert(*last_id, InFlightCall { request, response_tx });
             }
             written = writer.write_buf(&mut write_buffer), if !write_buffer.is_empty() => match written? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
@@ -262,7 +262,7 @@ fn deliver(
         return;
     }
     // The caller may have stopped waiting.
-    let _ = call.answer_tx.send(result);
+    let _ = call.response_tx.send(result);
 }
 
 #[cfg(test)]

@@ -126,11 +126,11 @@ impl SharedSession {
             let hedge_after = (self.read(rules::Session::ttl) / 4).clamp(HEDGE_AFTER_MIN, HEDGE_AFTER_MAX);
             let deadline = Instant::now() + self.time_left();
             match transport.keep_alive(deadline, call, hedge_after).await {
-                Ok(CallOutcome { answer, sent_at, .. }) => {
-                    if let Err(problem) = &answer {
+                Ok(CallOutcome { response, sent_at, .. }) => {
+                    if let Err(problem) = &response {
                         tracing::warn!(service.instance = label, %problem, "keep-alive rejected");
                     }
-                    self.update(|rules| rules.kept_alive(sent_at, clock::now(), answer));
+                    self.update(|rules| rules.kept_alive(sent_at, clock::now(), response));
                 }
                 // The deadline was the end of the session, so `run` now logs its loss.
                 Err(error) => tracing::debug!(service.instance = label, %error, "keep-alive failed"),

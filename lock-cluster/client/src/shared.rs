@@ -174,13 +174,13 @@ async fn open_session(
         shared.closing.cancelled().await;
     };
     // A retried open renews the session, so the TTL counts from when the successful request was sent.
-    let CallOutcome { answer, sent_at, .. } = tokio::select! {
+    let CallOutcome { response, sent_at, .. } = tokio::select! {
         outcome = shared.transport.call(deadline + OPEN_GRACE, next_request) => outcome?,
         () = abandoned => return Err(shared.open_timeout_error()),
     };
     // The TTL and the label are valid by their types, so only the floor can be invalid.
     if floor > CLIENT_TOKEN_FLOOR_MAX
-        && answer.as_ref().is_err_and(|problem| problem.reason == Reason::InvalidRequest)
+        && response.as_ref().is_err_and(|problem| problem.reason == Reason::InvalidRequest)
     {
         shared.token_floor().drop_rejected(floor);
         tracing::warn!(
@@ -191,7 +191,7 @@ async fn open_session(
         );
         return Ok(());
     }
-    let CallResponse::Opened(opened) = answer? else {
+    let CallResponse::Opened(opened) = response? else {
         return Err(LockError::unavailable("a member's response does not match the request"));
     };
 

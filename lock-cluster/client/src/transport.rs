@@ -44,7 +44,7 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// The response that ends a call's retries, over a pipe or over HTTP.
 pub(crate) struct FinalReply<T> {
-    pub(crate) answer: Result<T, Problem>,
+    pub(crate) response: Result<T, Problem>,
     /// Whether another request for the same call may have taken effect.
     pub(crate) in_doubt: bool,
 }
@@ -52,7 +52,7 @@ pub(crate) struct FinalReply<T> {
 /// The [`FinalReply`] to a session's call, with the time from which a lease can be counted.
 #[derive(Debug)]
 pub(crate) struct CallOutcome {
-    pub(crate) answer: CallResult,
+    pub(crate) response: CallResult,
     pub(crate) in_doubt: bool,
     /// When the successful request was sent, by [`clock::now`]. With hedging, that need not be the latest
     /// request. Zero after an error.
@@ -70,7 +70,7 @@ pub(crate) struct Transport {
     pipes: Mutex<BTreeMap<NodeUrl, Arc<LazyPipe>>>,
     /// Set once reaching another member required a new connection, which suggests a load balancer.
     may_be_load_balanced: AtomicBool,
-    answer_time_ms: AtomicU64,
+    response_time_ms: AtomicU64,
     last_failure: Mutex<Option<String>>,
     liveness: LivenessCheck,
 }
@@ -90,7 +90,7 @@ impl Transport {
             nodes: watch::Sender::new(Nodes::new(urls)),
             pipes: Mutex::default(),
             may_be_load_balanced: AtomicBool::new(false),
-            answer_time_ms: AtomicU64::new(0),
+            response_time_ms: AtomicU64::new(0),
             last_failure: Mutex::default(),
             liveness: LivenessCheck {
                 interval: (config.ttl / CHECKS_PER_TTL).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX),
@@ -110,7 +110,7 @@ impl Transport {
 
     /// Returns the leader's response time for the last open or keep-alive.
     pub(crate) fn response_time(&self) -> Duration {
-        Duration::from_millis(self.answer_time_ms.load(Ordering::Relaxed))
+        Duration::from_millis(self.response_time_ms.load(Ordering::Relaxed))
     }
 
     /// Returns advice if the leader responds too slowly for this TTL. A session's first keep-alive follows
@@ -141,10 +141,10 @@ impl Transport {
             let (call, hedge_after) = next_request();
             (self.send(node, call), hedge_after)
         };
-        let FinalReply { answer, in_doubt } = self.call_with_failover(deadline, send).await?;
-        Ok(match answer {
-            Ok((done, sent_at)) => CallOutcome { answer: Ok(done), in_doubt, sent_at },
-            Err(problem) => CallOutcome { answer: Err(problem), in_doubt, sent_at: Duration::ZERO },
+        let FinalReply { response, in_doubt } = self.call_with_failover(deadline, send).await?;
+        Ok(match response {
+            Ok((done, sent_at)) => CallOutcome { response: Ok(done), in_doubt, sent_at },
+            Err(problem) => CallOutcome { response: Err(problem), in_doubt, sent_at: Duration::ZERO },
         })
     }
 
@@ -215,9 +215,9 @@ impl Transport {
             // The route decides whether the reply is final, or when to try again.
             let step = route.replied(&self.nodes.borrow(), node.clone(), reply.ok(), &mut rand::rng());
             let delay = match step {
-                ControlFlow::Break(answer) => {
-                    self.nodes.send_if_modified(|nodes| nodes.learn(&node, &answer));
-                    return Ok(FinalReply { answer, in_doubt: route.in_doubt() });
+                ControlFlow::Break(response) => {
+                    self.nodes.send_if_modified(|nodes| nodes.learn(&node, &response));
+                    return Ok(FinalReply { response, in_doubt: route.in_doubt() });
                 }
                 ControlFlow::Continue(delay) => delay,
             };
@@ -254,16 +254,16 @@ impl Transport {
 
         let sent_at = clock::now();
         let started_at = Instant::now();
-        let answer = pipe.call(call).await.ok_or("connection closed")?;
-        if let Ok(CallResponse::Opened(_) | CallResponse::KeptAlive(_)) = answer {
-            self.answer_time_ms.store(started_at.elapsed().as_millis() as u64, Ordering::Relaxed);
+        let response = pipe.call(call).await.ok_or("connection closed")?;
+        if let Ok(CallResponse::Opened(_) | CallResponse::KeptAlive(_)) = response {
+            self.response_time_ms.store(started_at.elapsed().as_millis() as u64, Ordering::Relaxed);
         }
 
-        if answer.as_ref().is_err_and(|problem| self.needs_new_connection(problem)) {
+        if response.as_ref().is_err_and(|problem| self.needs_new_connection(problem)) {
             self.may_be_load_balanced.store(true, Ordering::Relaxed);
             self.pipes().retain(|_, other| !Arc::ptr_eq(other, &lazy_pipe));
         }
-        Ok(answer.map(|done| (done, sent_at)))
+        Ok(response.map(|done| (done, sent_at)))
     }
 
     /// Whether `problem` came from a non-leader, and no other configured URL is expected to reach the leader.

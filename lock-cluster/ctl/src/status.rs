@@ -183,7 +183,7 @@ fn status_cells(Response { url, result, .. }: &Response) -> Vec<String> {
             url.clone(),
             "-".to_owned(),
             "-".to_owned(),
-            if error.retryable() { "no answer" } else { "refused" }.to_owned(),
+            if error.retryable() { "no response" } else { "refused" }.to_owned(),
         ],
     }
 }

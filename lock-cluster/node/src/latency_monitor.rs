@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_period_is_reported_once_even_if_some_answers_are_in_time() {
+    fn a_slow_period_is_reported_once_even_if_some_responses_are_in_time() {
         let mut latency = LatencyMonitor::new(Duration::from_millis(300), 3);
         // Feeds in the same sample several times, and returns the reported changes.
         let mut observe =

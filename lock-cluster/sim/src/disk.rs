@@ -345,7 +345,7 @@ impl SnapshotStore for SimSnapshots {
         if inner.plant == Some(Plant::ForgetAnswersInSnapshots)
             && let Some(snapshot) = &mut snapshot
         {
-            snapshot.snapshot = plan::without_answers(&snapshot.snapshot);
+            snapshot.snapshot = plan::without_responses(&snapshot.snapshot);
         }
         Box::pin(async move { Ok(snapshot) })
     }

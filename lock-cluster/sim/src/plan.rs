@@ -61,7 +61,7 @@ impl std::fmt::Display for Plant {
 
 /// Plants [`Plant::ForgetAnswersInSnapshots`]: removes the stored results of finished acquisitions from a
 /// snapshot, by editing it as JSON.
-pub(crate) fn without_answers(snapshot: &Bytes) -> Bytes {
+pub(crate) fn without_responses(snapshot: &Bytes) -> Bytes {
     let snapshot: Snapshot = postcard::from_bytes(snapshot).expect("a stored snapshot can be read");
     let mut value = serde_json::to_value(snapshot).expect("the state is plain data");
 

@@ -82,7 +82,7 @@ async fn simulate(plan: &Plan, trace: Trace) -> (Vec<String>, Counts) {
     violations.extend(linear.violations.into_iter().map(|message| format!("linear: {message}")));
 
     let is_grant =
-        |observation: &Observation| matches!(observation, Observation::Answered(_, Verdict::Granted(_)));
+        |observation: &Observation| matches!(observation, Observation::Responded(_, Verdict::Granted(_)));
     let grants = history.iter().filter(|(_, observation)| is_grant(observation)).count() as u64;
     let mut counts = world.counts();
     counts.extend([
@@ -165,7 +165,7 @@ async fn acquire_all(world: &World, rng: &mut SmallRng) -> Result<(), String> {
         let acquire = Acquire { acquire_id: attempt.id, names, wait_ms, traceparent: None };
         if let CallResponse::Granted(granted) = call(Call::Acquire(session, acquire)).await? {
             let verdict = Verdict::Granted(granted.fencing_token.get());
-            world.recorder.record(LAST_CLIENT, Observation::Answered(attempt, verdict));
+            world.recorder.record(LAST_CLIENT, Observation::Responded(attempt, verdict));
         }
     }
 

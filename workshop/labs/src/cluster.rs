@@ -52,8 +52,8 @@ pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::R
         // If the election takes longer than the shop waits for a lock, the buyer must retry. The time
         // includes that.
         let sent_at = Instant::now();
-        let answer = harness.buy_with_retries(&plan.burst_order(buyer)).await;
-        all_served &= answer.is_completed();
+        let response = harness.buy_with_retries(&plan.burst_order(buyer)).await;
+        all_served &= response.is_completed();
 
         // Only two buyers get a row. Earlier ones warm up connections, and later ones test that sales go on.
         let name = match buyer {
@@ -61,7 +61,7 @@ pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::R
             FIRST_BUYER_AFTER_CUT => AFTER_CUT,
             _ => continue,
         };
-        rows.push(vec![harness.text(name), harness.outcome(&answer), format_duration(sent_at.elapsed())]);
+        rows.push(vec![harness.text(name), harness.outcome(&response), format_duration(sent_at.elapsed())]);
     }
     harness.print_table(&rows).await?;
 
@@ -107,7 +107,7 @@ async fn reconnect_with_tables(harness: &Harness, old_leader: u64) -> anyhow::Re
     if logs_agree { harness.print_text(LOGS_AGREE).await } else { Ok(()) }
 }
 
-/// Returns the status of each member that answers.
+/// Returns the status of each member that responds.
 async fn statuses(harness: &Harness) -> anyhow::Result<Vec<Value>> {
     let topology = harness.shop.topology().await?;
     let members = topology["cluster"]["nodes"].as_array().into_iter().flatten();

@@ -110,8 +110,8 @@ async fn fastest_purchase(harness: &Harness, strategy: Strategy) -> anyhow::Resu
 
     let mut times = Vec::new();
     for buyer in 0..BUYERS {
-        let (answer, latency) = harness.buy(&plan.burst_order(buyer)).await;
-        if !answer.is_completed() {
+        let (response, latency) = harness.buy(&plan.burst_order(buyer)).await;
+        if !response.is_completed() {
             return Ok(None);
         }
         // Truncate to milliseconds, so that the printed difference matches the printed times.

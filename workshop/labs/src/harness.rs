@@ -148,8 +148,8 @@ impl Harness {
     /// Sends an order, and measures its latency.
     pub(crate) async fn buy(&self, order: &Order) -> (PurchaseResponse, Duration) {
         let sent_at = Instant::now();
-        let answer = self.shop.buy(order, PURCHASE_TIMEOUT).await;
-        (answer, sent_at.elapsed())
+        let response = self.shop.buy(order, PURCHASE_TIMEOUT).await;
+        (response, sent_at.elapsed())
     }
 
     /// Retries an order until it gets a final response or times out.
@@ -206,15 +206,15 @@ impl Harness {
     }
 
     /// Describes a purchase's outcome for a table cell.
-    pub(crate) fn outcome(&self, answer: &PurchaseResponse) -> String {
-        if answer.is_completed() {
+    pub(crate) fn outcome(&self, response: &PurchaseResponse) -> String {
+        if response.is_completed() {
             self.text(words::TICKET)
-        } else if answer.is_silent() {
+        } else if response.is_silent() {
             self.text(words::NO_ANSWER)
-        } else if answer.is_sold_out() {
+        } else if response.is_sold_out() {
             self.text(words::SOLD_OUT)
         } else {
-            answer.label()
+            response.label()
         }
     }
 
@@ -241,11 +241,11 @@ pub(crate) async fn buy_with_retries(shop: &Shop, order: &Order, headers: Header
     let deadline = Instant::now() + PURCHASE_TIMEOUT;
     loop {
         let request = shop.purchase(order, PURCHASE_TIMEOUT).headers(headers.clone());
-        let answer = PurchaseResponse::read(request.send().await).await;
+        let response = PurchaseResponse::read(request.send().await).await;
         let remaining = deadline.saturating_duration_since(Instant::now());
-        match answer.retry_pause_within(remaining) {
+        match response.retry_pause_within(remaining) {
             Some(pause) => tokio::time::sleep(pause).await,
-            None => return answer,
+            None => return response,
         }
     }
 }

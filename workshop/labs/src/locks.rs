@@ -133,7 +133,7 @@ async fn sell_all(harness: &Harness, strategy: Strategy) -> anyhow::Result<Sale>
     };
     harness.shop.prepare(&plan).await?;
     let burst = burst::release(&harness.shop, &plan, &Progress::default()).await;
-    let sold = burst.records.iter().filter(|record| record.answer.is_completed()).count();
+    let sold = burst.records.iter().filter(|record| record.response.is_completed()).count();
     Ok(Sale { sold, duration: burst.wall })
 }
 

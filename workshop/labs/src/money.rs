@@ -64,10 +64,14 @@ pub(crate) async fn reply_lost(harness: &Harness) -> anyhow::Result<RightGuess> 
     for (name, key) in [(FRESH_KEY, PaymentKey::Fresh), (STABLE_KEY, PaymentKey::Stable)] {
         let plan = harness.create_event(Strategy::Raft, 1).await?;
         let order = Order { card: Card::CardLostReply, payment_key: Some(key), ..plan.burst_order(0) };
-        let (answer, _) = harness.buy(&order).await;
+        let (response, _) = harness.buy(&order).await;
         let audit = harness.audit_at_rest(&plan).await?;
         results.push(charges(&audit));
-        rows.push(vec![harness.text(name), harness.outcome(&answer), format_charges(harness, &audit).await?]);
+        rows.push(vec![
+            harness.text(name),
+            harness.outcome(&response),
+            format_charges(harness, &audit).await?,
+        ]);
     }
     harness.print_table(&rows).await?;
 
@@ -94,7 +98,7 @@ pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
     // The new instance exits in the middle of the purchase.
     let fault = fault("checkout.after-authorize", "exit")?;
     let order = Order { fault: Some(fault), ..plan.burst_order(0) };
-    let answer = Shop::new(&url)?.buy(&order, plan.request_timeout).await;
+    let response = Shop::new(&url)?.buy(&order, plan.request_timeout).await;
     let crashed_at = Instant::now();
     checkout.wait().await?;
     let after_crash = harness.shop.audit(&plan.event_id(0)).await?;
@@ -107,12 +111,12 @@ pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
     let (retry, _) = harness.buy(&plan.burst_order(0)).await;
     let after_retry = harness.audit_at_rest(&plan).await?;
 
-    let row = |name, answer, audit: &AuditReport| {
-        vec![name, answer, audit.sold.to_string(), charges(audit).to_string()]
+    let row = |name, response, audit: &AuditReport| {
+        vec![name, response, audit.sold.to_string(), charges(audit).to_string()]
     };
     let rows = [
         vec![String::new(), harness.text(ANSWER), harness.text(TICKETS), harness.text(CHARGES)],
-        row(harness.text(CRASHED), harness.outcome(&answer), &after_crash),
+        row(harness.text(CRASHED), harness.outcome(&response), &after_crash),
         row(
             format!("{} {}", format_duration(recovery_time), harness.text(LATER)),
             String::new(),
@@ -122,7 +126,7 @@ pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
     ];
     harness.print_table(&rows).await?;
 
-    let was_interrupted = answer.is_silent() && after_crash.sold == 0;
+    let was_interrupted = response.is_silent() && after_crash.sold == 0;
     let has_recovered = after_recovery.sold == 1 && retry.is_completed();
     let bought_once = after_retry.sold == 1 && after_retry.charged == 1 && after_retry.double_charged == 0;
     let is_seen = was_interrupted && has_recovered && bought_once;

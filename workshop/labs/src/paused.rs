@@ -74,22 +74,22 @@ pub(crate) async fn lock_expired(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::
     let steps = run_sales(harness, &plans, &mut purchases).await?;
     // Ben is still paused after his write in each sale, so the shop can report his SQL.
     let sql = join_all(purchases.iter().map(async |sale| sale[BEN].as_ref()?.sql().await)).await;
-    let answers = try_join_all(purchases.into_iter().flatten().flatten().map(Stepper::finish)).await?;
+    let responses = try_join_all(purchases.into_iter().flatten().flatten().map(Stepper::finish)).await?;
 
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), harness.text(REFUSED_BY)]];
     let mut results = Vec::new();
     let mut scenes = Vec::new();
     for (index, Sale { name, .. }) in SALES.into_iter().enumerate() {
-        // `answers` has two entries for each sale.
-        let sale_answers = &answers[2 * index..];
-        let ana = harness.outcome(&sale_answers[ANA]);
-        let ben = harness.outcome(&sale_answers[BEN]);
+        // `responses` has two entries for each sale.
+        let sale_responses = &responses[2 * index..];
+        let ana = harness.outcome(&sale_responses[ANA]);
+        let ben = harness.outcome(&sale_responses[BEN]);
         rows.push(vec![harness.text(name), ana, ben, harness.text(refused_by(&steps[index]))]);
 
         let audit = harness.audit_at_rest(&plans[index]).await?;
         results.push((audit.sold, refused_by(&steps[index])));
         let scene =
-            projector::scene(&plans[index], &steps[index], sql[index].as_deref(), sale_answers, &audit);
+            projector::scene(&plans[index], &steps[index], sql[index].as_deref(), sale_responses, &audit);
         scenes.extend(scene.map(|scene| json!({ "title": harness.text(name), "scene": scene })));
     }
     harness.findings.scenes.get_or_init(|| scenes);

@@ -82,7 +82,7 @@ pub(crate) fn scene(
     plan: &Plan,
     steps: &[(usize, Option<Step>)],
     sql: Option<&str>,
-    answers: &[PurchaseResponse],
+    responses: &[PurchaseResponse],
     audit: &AuditReport,
 ) -> Option<Value> {
     let column = |buyer: usize| {
@@ -98,14 +98,14 @@ pub(crate) fn scene(
             buyer_steps.push(step);
         }
 
-        let answer = &answers[buyer];
-        let answer =
-            if answer.is_completed() { "ticket" } else { answer.slug.as_deref().unwrap_or("pending") };
+        let response = &responses[buyer];
+        let response =
+            if response.is_completed() { "ticket" } else { response.slug.as_deref().unwrap_or("pending") };
         // The first buyer's lock expired, since the second acquired it during her critical section.
         let keep_alive = if buyer == 0 { "expired" } else { "normal" };
         Some(json!({
             "started": numbers.len(), "steps": buyer_steps, "numbers": numbers, "sql": sql, "next_sql": sql,
-            "keep_alive": keep_alive, "loses_reply": false, "answer": answer,
+            "keep_alive": keep_alive, "loses_reply": false, "answer": response,
         }))
     };
     Some(json!({

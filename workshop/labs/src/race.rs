@@ -145,8 +145,8 @@ async fn median_wait(harness: &Harness) -> anyhow::Result<Duration> {
     let plan = Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan };
     let mut waits_ms = Vec::new();
     for buyer in 0..SEQUENTIAL_BUYERS {
-        let (answer, _) = harness.buy(&plan.burst_order(buyer)).await;
-        waits_ms.push(answer.timings.map_or(0.0, |timings| timings.lock_wait_ms));
+        let (response, _) = harness.buy(&plan.burst_order(buyer)).await;
+        waits_ms.push(response.timings.map_or(0.0, |timings| timings.lock_wait_ms));
     }
     Ok(Duration::from_secs_f64(median(waits_ms.iter().copied()) / 1000.0))
 }

@@ -20,7 +20,7 @@ const TOKEN_FILE: &str = ".last-ticket/presenter-token";
 /// Returns a client for the shop of `--target`, or `None` without that flag.
 ///
 /// # Errors
-/// The shop does not answer, rejects the presenter's token, or does not allow faults that the lab needs.
+/// The shop does not respond, rejects the presenter's token, or does not allow faults that the lab needs.
 pub(crate) async fn connect(args: &LabArgs, needs_faults: bool) -> anyhow::Result<Option<Shop>> {
     let Some(address) = &args.target else { return Ok(None) };
     let address = input::browser_url(address).map_err(anyhow::Error::msg)?;

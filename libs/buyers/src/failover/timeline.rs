@@ -49,7 +49,7 @@ impl Failover {
         self.arrivals_ms = first_attempts.map(|record| record.sent_ms).collect();
         self.arrivals_ms.sort_by(f64::total_cmp);
 
-        let sales = records.iter().filter(|record| record.answer.is_completed());
+        let sales = records.iter().filter(|record| record.response.is_completed());
         self.sales_ms = sales.map(Record::responded_ms).collect();
         self.sales_ms.sort_by(f64::total_cmp);
 

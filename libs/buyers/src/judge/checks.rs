@@ -145,31 +145,31 @@ fn check_responses(evidence: &Evidence) -> Invariant {
     let is_served = |record: &Record| served_after_ms[&record.index].is_some();
     // A lost response does not count if the buyer learned the outcome from a retry.
     let burst =
-        evidence.burst.records.iter().filter(|record| !record.answer.is_silent() || !is_served(record));
+        evidence.burst.records.iter().filter(|record| !record.response.is_silent() || !is_served(record));
     // In the storm, buyers close connections on purpose.
-    let storm = evidence.storm.iter().filter(|record| !record.answer.is_silent());
-    let answers: Vec<&PurchaseResponse> = burst.chain(storm).map(|record| &record.answer).collect();
+    let storm = evidence.storm.iter().filter(|record| !record.response.is_silent());
+    let responses: Vec<&PurchaseResponse> = burst.chain(storm).map(|record| &record.response).collect();
     // `sold_out` holds further rejections in compact form.
-    let total = answers.len() + evidence.burst.sold_out().count();
+    let total = responses.len() + evidence.burst.sold_out().count();
 
-    let (errors, labels) = tally(&answers, |answer| !answer.is_silent() && !answer.is_allowed());
+    let (errors, labels) = tally(&responses, |response| !response.is_silent() && !response.is_allowed());
     if errors > 0 {
         return fail(format!(
             "{errors} of {total} responses were errors that contention must not cause: {labels}"
         ));
     }
-    let (unanswered, labels) = tally(&answers, PurchaseResponse::is_silent);
-    if unanswered > 0 {
-        return unknown(format!("{unanswered} of {total} requests got no response: {labels}"));
+    let (without_response, labels) = tally(&responses, PurchaseResponse::is_silent);
+    if without_response > 0 {
+        return unknown(format!("{without_response} of {total} requests got no response: {labels}"));
     }
     pass(format!("all {total} responses were a sale, a rejection, or 503 with Retry-After"))
 }
 
 /// Returns the number of matching responses, and a breakdown such as `2 × 500 internal, 1 × 502`.
-fn tally(answers: &[&PurchaseResponse], matches: fn(&PurchaseResponse) -> bool) -> (u64, String) {
+fn tally(responses: &[&PurchaseResponse], matches: fn(&PurchaseResponse) -> bool) -> (u64, String) {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    for answer in answers.iter().filter(|answer| matches(answer)) {
-        *counts.entry(answer.label()).or_default() += 1;
+    for response in responses.iter().filter(|response| matches(response)) {
+        *counts.entry(response.label()).or_default() += 1;
     }
     let parts: Vec<_> = counts.iter().map(|(label, count)| format!("{count} × {label}")).collect();
     (counts.values().sum(), parts.join(", "))

@@ -35,24 +35,24 @@ impl Contention {
 }
 
 /// Whether the shop has reserved seats for the purchase, or is about to (202).
-fn takes_seats(answer: &PurchaseResponse) -> bool {
-    matches!(answer.status, Some(201 | 202))
+fn takes_seats(response: &PurchaseResponse) -> bool {
+    matches!(response.status, Some(201 | 202))
 }
 
 fn contested_events(evidence: &Evidence) -> usize {
     // Requests sent after the last ticket cannot compete. In a long sale, these are the majority.
-    let sales = evidence.burst.requests().filter(|request| takes_seats(request.answer));
+    let sales = evidence.burst.requests().filter(|request| takes_seats(request.response));
     let last_sale_ms = sales.map(|request| request.responded_ms()).fold(0.0, f64::max);
 
     let mut purchases = HashSet::new();
     let mut moments: HashMap<_, Vec<_>> = HashMap::new();
     for request in evidence.burst.requests().filter(|request| request.sent_ms < last_sale_ms) {
         // Ignore repeats, and failed requests, which may never have reached inventory.
-        let answer = request.answer;
-        let takes_seats = takes_seats(answer);
-        let has_competed = !answer.replayed
-            && (takes_seats || answer.is_sold_out())
-            && answer.purchase_id.as_ref().is_none_or(|id| purchases.insert(id));
+        let response = request.response;
+        let takes_seats = takes_seats(response);
+        let has_competed = !response.replayed
+            && (takes_seats || response.is_sold_out())
+            && response.purchase_id.as_ref().is_none_or(|id| purchases.insert(id));
         for line in request.items.iter().filter(|_| has_competed) {
             let moment =
                 |at_ms, is_start| Moment { at_ms, is_start, quantity: line.quantity.get(), takes_seats };
@@ -98,17 +98,17 @@ fn is_contested(mut moments: Vec<Moment>, mut seats_left: i64, mut returned: i64
 fn double_clicks(records: &[Record]) -> usize {
     // A click that failed, or found no seat, cannot be charged under any charge strategy.
     let could_be_charged = |click: &&Record| {
-        takes_seats(&click.answer) || click.answer.problem_kind() == Some(ProblemKind::PurchaseInProgress)
+        takes_seats(&click.response) || click.response.problem_kind() == Some(ProblemKind::PurchaseInProgress)
     };
     let mut clicks: Vec<_> = records.iter().filter(could_be_charged).collect();
     clicks.sort_by(|a, b| a.index.cmp(&b.index).then(a.sent_ms.total_cmp(&b.sent_ms)));
 
     // Two replays of a finished purchase risk nothing.
     let overlap = |pair: &[&Record]| {
-        pair[1].sent_ms < pair[0].responded_ms() && !pair.iter().all(|click| click.answer.replayed)
+        pair[1].sent_ms < pair[0].responded_ms() && !pair.iter().all(|click| click.response.replayed)
     };
     let is_double_click = |clicks: &&[&Record]| {
-        clicks.iter().any(|click| click.answer.is_completed()) && clicks.windows(2).any(overlap)
+        clicks.iter().any(|click| click.response.is_completed()) && clicks.windows(2).any(overlap)
     };
     clicks.chunk_by(|a, b| a.index == b.index).filter(is_double_click).count()
 }

@@ -12,7 +12,7 @@ use crate::failover::timeline::Failover;
 
 /// Describes the leader change, or returns which evidence is missing.
 pub(super) fn check(records: &[Record], timeline: &Failover) -> Result<String, &'static str> {
-    let sales = || records.iter().filter(|record| record.answer.is_completed());
+    let sales = || records.iter().filter(|record| record.response.is_completed());
 
     let old_leader = timeline.cut.ok_or("the shop did not confirm that its leader was partitioned")?;
     if !sales().any(|sale| sale.responded_ms() <= old_leader.at_ms) {

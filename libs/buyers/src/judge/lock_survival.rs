@@ -83,10 +83,10 @@ fn check_cluster(observed: &Observations) -> Result<(Verdict, String), &'static 
 /// Checks that the holder got the seat, that a rival got "sold out", and that nothing else went wrong.
 fn check_sale(evidence: &Evidence, checks: &Checks) -> Result<(), String> {
     let requests = || evidence.burst.requests();
-    if !requests().any(|request| request.index == HOLDER_INDEX && request.answer.is_completed()) {
+    if !requests().any(|request| request.index == HOLDER_INDEX && request.response.is_completed()) {
         return Err("the holder got no ticket".to_owned());
     }
-    if !requests().any(|request| request.answer.is_sold_out()) {
+    if !requests().any(|request| request.response.is_sold_out()) {
         return Err("no rival got \"sold out\"".to_owned());
     }
     match checks.values().find(|check| check.verdict != Outcome::Pass) {

@@ -24,7 +24,7 @@ pub(super) struct RaceCheck {
 pub(super) fn check(evidence: &Evidence, contention: Contention, checks: &Checks) -> RaceCheck {
     use {CheckId as Id, Subject::*, Verdict::*};
     let says = |verdict, detail: &str| (verdict, detail.to_owned());
-    let has_sold_out = evidence.burst.requests().any(|request| request.answer.is_sold_out());
+    let has_sold_out = evidence.burst.requests().any(|request| request.response.is_sold_out());
 
     let last_seat = if contention.last_seats > 0 {
         says(Pass, "buyers competed for a last seat")

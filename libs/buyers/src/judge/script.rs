@@ -17,60 +17,61 @@ const REASON_LEN_MAX: usize = 200;
 
 /// Returns the reasons why a clean audit would not prove that the strategy works.
 pub(super) fn gaps(evidence: &Evidence) -> Vec<String> {
-    let answers = || evidence.burst.requests().map(|request| request.answer);
-    let sent = answers().count();
+    let responses = || evidence.burst.requests().map(|request| request.response);
+    let sent = responses().count();
     if sent == 0 {
         return vec!["the script sent no purchase to `${__ENV.BASE_URL}/v1/purchases`".to_owned()];
     }
 
-    let is_busy = |answer: &PurchaseResponse| matches!(answer.status, Some(429 | 503));
+    let is_busy = |response: &PurchaseResponse| matches!(response.status, Some(429 | 503));
     let mut rejected = Vec::new();
-    let mut unanswered = 0;
+    let mut without_response = 0;
     evidence.burst.for_each_buyer(|requests| {
         // A lost response does not count if the buyer learned the outcome from a retry.
-        if !requests.iter().any(|request| request.answer.is_final()) {
-            unanswered += requests.iter().filter(|request| request.answer.is_silent()).count();
+        if !requests.iter().any(|request| request.response.is_final()) {
+            without_response += requests.iter().filter(|request| request.response.is_silent()).count();
         }
-        let answers = requests.iter().map(|request| request.answer).filter(|answer| !answer.is_silent());
-        rejected.extend(answers.clone().filter(|answer| !is_normal(answer) && !is_busy(answer)));
+        let responses =
+            requests.iter().map(|request| request.response).filter(|response| !response.is_silent());
+        rejected.extend(responses.clone().filter(|response| !is_normal(response) && !is_busy(response)));
         // A busy shop counts only if it served no retry.
-        rejected.extend(answers.clone().next_back().filter(|answer| is_busy(answer)));
+        rejected.extend(responses.clone().next_back().filter(|response| is_busy(response)));
     });
 
     let mut gaps = Vec::new();
     if !rejected.is_empty() {
         gaps.push(format!("{} of {sent} purchases were rejected: {}", rejected.len(), describe(&rejected)));
     }
-    if unanswered > 0 {
+    if without_response > 0 {
         // Such a purchase may still have bought a ticket, so the checks below do not apply.
-        gaps.push(format!("{unanswered} of {sent} purchases got no response"));
+        gaps.push(format!("{without_response} of {sent} purchases got no response"));
         return gaps;
     }
 
-    let has_status = |status| answers().any(|answer| answer.status == Some(status));
+    let has_status = |status| responses().any(|response| response.status == Some(status));
     let has_sold_nothing = evidence.events.is_some() && evidence.increase(|it| it.sold + it.returned) == 0;
-    let without_ticket: Vec<_> = answers().filter(|answer| is_normal(answer)).collect();
+    let without_ticket: Vec<_> = responses().filter(|response| is_normal(response)).collect();
     gaps.push(match (has_status(201), has_status(202), has_sold_nothing) {
         (true, _, true) => "the audit counts no new ticket: are the keys those of earlier purchases?".into(),
         (_, true, true) => "the purchases that returned 202 got no ticket".into(),
         (true, ..) | (_, true, _) => return gaps,
-        (.., false) if rejected.iter().any(|answer| is_busy(answer)) => "no response had a ticket".into(),
+        (.., false) if rejected.iter().any(|response| is_busy(response)) => "no response had a ticket".into(),
         _ if without_ticket.is_empty() => "the script bought nothing".into(),
         _ => format!("the script bought nothing: {}", describe(&without_ticket)),
     });
     gaps
 }
 
-fn is_normal(answer: &PurchaseResponse) -> bool {
-    matches!(answer.status, Some(201 | 202 | 402 | 409))
-        || answer.problem_kind() == Some(ProblemKind::LimitReached)
+fn is_normal(response: &PurchaseResponse) -> bool {
+    matches!(response.status, Some(201 | 202 | 402 | 409))
+        || response.problem_kind() == Some(ProblemKind::LimitReached)
 }
 
 /// Lists the most frequent responses, each with the shop's first reason.
-fn describe(answers: &[&PurchaseResponse]) -> String {
+fn describe(responses: &[&PurchaseResponse]) -> String {
     let mut kinds = BTreeMap::new();
-    for answer in answers {
-        kinds.entry(answer.label()).or_insert((0, &answer.detail)).0 += 1;
+    for response in responses {
+        kinds.entry(response.label()).or_insert((0, &response.detail)).0 += 1;
     }
     let mut kinds = Vec::from_iter(kinds);
     kinds.sort_by_key(|&(_, (count, _))| Reverse(count));

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Returns a response with this status and error slug. A 503 has `Retry-After`, as in a correct shop.
-fn answer(status: u16, slug: Option<&str>) -> PurchaseResponse {
+fn response(status: u16, slug: Option<&str>) -> PurchaseResponse {
     PurchaseResponse {
         status: Some(status),
         slug: slug.map(str::to_owned),
@@ -69,9 +69,9 @@ fn correct_round(strategy: Strategy) -> Evidence {
     let plan = Plan { capacity: 2, buyers: 4, storm: None, ..Plan::new(RunId::named("test"), strategy) };
     let records = (0..4)
         .map(|buyer| {
-            let answer = if buyer < 2 { answer(201, None) } else { answer(409, Some("sold-out")) };
+            let response = if buyer < 2 { response(201, None) } else { response(409, Some("sold-out")) };
             let latency = Duration::from_millis(u64::from(buyer) + 1);
-            Record::new(&plan.burst_order(buyer), 0, Duration::ZERO, latency, answer)
+            Record::new(&plan.burst_order(buyer), 0, Duration::ZERO, latency, response)
         })
         .collect();
     let mut burst = Burst::of(records);
@@ -215,16 +215,16 @@ fn a_completed_purchase_that_disappears_fails() {
 
 #[test]
 fn contention_may_cause_503_but_not_500() {
-    let round_with_response = |strategy, answer| {
+    let round_with_response = |strategy, response| {
         let mut evidence = correct_round(strategy);
-        evidence.burst.records[3].answer = answer;
+        evidence.burst.records[3].response = response;
         round(&evidence)
     };
 
-    let busy = round_with_response(Strategy::Raft, answer(503, Some("lock-wait-timeout")));
+    let busy = round_with_response(Strategy::Raft, response(503, Some("lock-wait-timeout")));
     assert_eq!(busy.verdict, Verdict::Pass, "{}", busy.reason);
-    assert_eq!(round_with_response(Strategy::Raft, answer(500, None)).verdict, Verdict::Fail);
-    assert_eq!(round_with_response(Strategy::None, answer(500, None)).verdict, Verdict::Unknown);
+    assert_eq!(round_with_response(Strategy::Raft, response(500, None)).verdict, Verdict::Fail);
+    assert_eq!(round_with_response(Strategy::None, response(500, None)).verdict, Verdict::Unknown);
     let no_response = PurchaseResponse::default();
     assert_eq!(round_with_response(Strategy::Raft, no_response).verdict, Verdict::Unknown);
 }
@@ -234,7 +234,7 @@ fn the_audit_of_the_storm_alone_can_fail_a_round_or_leave_it_unknown() {
     let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.storm = Some(StormPlan { triples: 1, lost_replies: 0 });
     let order = evidence.plan.triple_order(0);
-    evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, answer(201, None))];
+    evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, response(201, None))];
     assert_eq!(round(&evidence).checks[&I3.into()].verdict, Outcome::Unknown, "the storm has no audit");
 
     let mut storm_audit = audit(&evidence.plan, 1);
@@ -251,13 +251,13 @@ fn the_storm_is_judged_with_the_burst() {
     let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.storm = Some(StormPlan { triples: 1, lost_replies: 0 });
     let order = evidence.plan.triple_order(0);
-    evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, answer(201, None))];
+    evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, response(201, None))];
     let mut storm_audit = audit(&evidence.plan, 1);
     evidence.storm_audit = Some(storm_audit.clone());
     assert_eq!(round(&evidence).verdict, Verdict::Pass);
 
     // The same idempotency key yields a second purchase and a second charge.
-    let mut second = answer(201, None);
+    let mut second = response(201, None);
     second.purchase_id = ticketing_types::PurchaseId::parse("p-2").ok();
     evidence.storm.push(Record::new(&order, 1, Duration::ZERO, Duration::ZERO, second));
     storm_audit.double_charged = 1;
@@ -303,13 +303,13 @@ fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop()
     assert_eq!(side(vec![round(&queued)]).medians.admission_wait_ms, None);
 
     for (record, ms) in queued.burst.records.iter_mut().zip([100.0, 300.0]) {
-        record.answer.timings = Some(PurchaseTimings { admission_wait_ms: Some(ms), ..Default::default() });
-        record.answer.purchase_id = ticketing_types::PurchaseId::parse(format!("p-{ms}")).ok();
+        record.response.timings = Some(PurchaseTimings { admission_wait_ms: Some(ms), ..Default::default() });
+        record.response.purchase_id = ticketing_types::PurchaseId::parse(format!("p-{ms}")).ok();
     }
     // One buyer sees only a replay, and the other sees both responses.
-    queued.burst.records[1].answer.replayed = true;
+    queued.burst.records[1].response.replayed = true;
     let mut replay = queued.burst.records[0].clone();
-    replay.answer.replayed = true;
+    replay.response.replayed = true;
     queued.burst.add(replay);
 
     let report = side(vec![round(&queued)]);
@@ -351,7 +351,7 @@ fn one_double_charge_is_singular() {
 #[test]
 fn a_buyer_is_served_by_a_ticket_or_a_refusal_and_not_by_a_503() {
     let mut evidence = correct_round(Strategy::Raft);
-    evidence.burst.records[3].answer = answer(503, Some("lock-unavailable"));
+    evidence.burst.records[3].response = response(503, Some("lock-unavailable"));
 
     let report = round(&evidence);
     assert_eq!(report.sold_out, 1);
@@ -365,7 +365,7 @@ fn a_buyer_is_served_by_a_ticket_or_a_refusal_and_not_by_a_503() {
 fn a_retry_resolves_a_lost_response_and_counts_as_the_same_buyer() {
     let mut evidence = correct_round(Strategy::Raft);
     let retry = Record { attempt: 1, sent_ms: 50.0, ..evidence.burst.records[3].clone() };
-    evidence.burst.records[3].answer = PurchaseResponse::default();
+    evidence.burst.records[3].response = PurchaseResponse::default();
     evidence.burst.records.push(retry);
 
     let report = round(&evidence);
@@ -389,7 +389,7 @@ fn the_strategy_guarantees_the_seats_and_the_charge_strategy_the_charges() {
     for (strategy, charge_strategy, violated, expected) in cases {
         let mut evidence = correct_round(strategy);
         // The judge takes the charge strategy from the sales, not from the plan.
-        evidence.burst.records[0].answer.charge_strategy = Some(charge_strategy);
+        evidence.burst.records[0].response.charge_strategy = Some(charge_strategy);
         violate_invariant(&mut evidence, violated);
         assert_eq!(round(&evidence).verdict, expected, "{strategy}, {charge_strategy}, {violated}");
     }

@@ -19,7 +19,7 @@ impl RoundReport {
     ) -> Self {
         let Evidence { plan, burst, lock_use, .. } = evidence;
         let count_responses = |matches: fn(&PurchaseResponse) -> bool| {
-            burst.requests().filter(|request| matches(request.answer)).count() as i64
+            burst.requests().filter(|request| matches(request.response)).count() as i64
         };
 
         let sold = evidence.increase(|audit| audit.sold + audit.returned);
@@ -27,7 +27,7 @@ impl RoundReport {
         let served_after_ms = burst.served_after_ms();
         let buyers = served_after_ms.len();
         let served = served_after_ms.values().flatten().count();
-        let timings = burst.records.iter().filter_map(|record| record.answer.timings);
+        let timings = burst.records.iter().filter_map(|record| record.response.timings);
         let refused_writes =
             lock_use.refused_writes.iter().map(|(service, count)| (service.to_string(), *count));
 
@@ -42,7 +42,7 @@ impl RoundReport {
             buyers: buyers as i64,
             sold,
             sold_out: count_responses(PurchaseResponse::is_sold_out),
-            unavailable: count_responses(|answer| answer.status == Some(503)),
+            unavailable: count_responses(|response| response.status == Some(503)),
             unserved: (buyers - served) as i64,
             account: Account::of(burst),
             goose_requests: None,
@@ -52,7 +52,7 @@ impl RoundReport {
             charged_by_retries: evidence.increase(|audit| audit.own_payments().charged_by_retries),
             charged_without_ticket: evidence.increase(|audit| audit.own_payments().charged_without_ticket),
             ticket_without_charge: evidence.increase(|audit| audit.own_payments().ticket_without_charge),
-            outcomes: count_by_label(burst.requests().map(|request| request.answer)),
+            outcomes: count_by_label(burst.requests().map(|request| request.response)),
             wall_ms: wall_s * 1000.0,
             purchases_per_s: if wall_s > 0.0 { served as f64 / wall_s } else { 0.0 },
             served_within_ms: ServedWithin::of(served_after_ms.values().copied()),
@@ -112,7 +112,7 @@ impl Medians {
 /// Returns the mean time that completed purchases spent in checkout's admission queue. Each purchase counts
 /// once: a replay repeats its timings, and is the only source if the original response was lost.
 fn mean_admission_wait_ms(records: &[Record]) -> Option<f64> {
-    let sales = records.iter().map(|record| &record.answer).filter(|answer| answer.is_completed());
+    let sales = records.iter().map(|record| &record.response).filter(|response| response.is_completed());
     let mut wait_by_purchase = BTreeMap::new();
     for sale in sales {
         if let Some(id) = &sale.purchase_id
@@ -126,10 +126,10 @@ fn mean_admission_wait_ms(records: &[Record]) -> Option<f64> {
     mean(&waits_ms)
 }
 
-fn count_by_label<'a>(answers: impl Iterator<Item = &'a PurchaseResponse>) -> BTreeMap<String, u64> {
+fn count_by_label<'a>(responses: impl Iterator<Item = &'a PurchaseResponse>) -> BTreeMap<String, u64> {
     let mut outcomes = BTreeMap::new();
-    for answer in answers {
-        *outcomes.entry(answer.label()).or_default() += 1;
+    for response in responses {
+        *outcomes.entry(response.label()).or_default() += 1;
     }
     outcomes
 }
@@ -143,6 +143,6 @@ fn storm_report(evidence: &Evidence) -> StormReport {
         sold: audit.map_or(0, |audit| audit.sold),
         double_charged: audit.map_or(0, |audit| audit.double_charged),
         wrong_duplicates: storm::wrong_duplicates(&evidence.storm) as i64,
-        outcomes: count_by_label(evidence.storm.iter().map(|record| &record.answer)),
+        outcomes: count_by_label(evidence.storm.iter().map(|record| &record.response)),
     }
 }

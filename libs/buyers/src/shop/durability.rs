@@ -27,11 +27,11 @@ impl Shop {
     pub async fn check_kept(&self, records: &[Record]) -> Kept {
         // A replayed response repeats its purchase's id, so the map has each purchase once.
         let mut acknowledged: BTreeMap<&PurchaseId, &[Ticket]> = BTreeMap::new();
-        for Record { answer, .. } in records {
-            if answer.is_completed()
-                && let Some(id) = &answer.purchase_id
+        for Record { response, .. } in records {
+            if response.is_completed()
+                && let Some(id) = &response.purchase_id
             {
-                acknowledged.insert(id, &answer.tickets);
+                acknowledged.insert(id, &response.tickets);
             }
         }
 

@@ -107,13 +107,13 @@ async fn a_wait_without_a_step_ends_at_its_deadline_or_with_the_request() {
     timeout(DEADLINE, stepper.wait(Duration::ZERO))
         .await
         .expect("the wait ends at its deadline")
-        .expect("an answer");
+        .expect("a response");
     assert!(!stepper.has_ended());
 
     result_tx.send("sold out").expect("the request runs");
     timeout(DEADLINE, stepper.wait(Duration::MAX))
         .await
         .expect("the wait ends when the request ends")
-        .expect("an answer");
+        .expect("a response");
     assert_eq!(stepper.finish().await.expect("a release"), Ok("sold out"));
 }

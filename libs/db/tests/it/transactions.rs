@@ -162,7 +162,7 @@ async fn a_commit_whose_connection_breaks_is_an_unknown_outcome() {
 
 /// The server sleeps instead of responding. The clock is paused, so each timeout expires at once.
 #[tokio::test]
-async fn a_server_that_never_answers_keeps_neither_its_caller_nor_the_others_waiting() {
+async fn a_server_that_never_responds_keeps_neither_its_caller_nor_the_others_waiting() {
     const SLEEP: &str = "select pg_sleep(600)";
     /// On the paused clock, the timeouts of a read, a write and `close` must add up to less than this.
     const TOTAL_TIMEOUT: Duration = Duration::from_secs(60);

@@ -177,7 +177,7 @@ async fn shop_session(url: &str) -> Result<String, String> {
 
 /// Returns what psql and the shop make of a URL: the session, or the error.
 async fn psql_and_shop(url: &str, has_live_host: bool) -> [Result<String, String>; 2] {
-    repeat_until(&format!("a host of {url} answers in time"), async || {
+    repeat_until(&format!("a host of {url} responds in time"), async || {
         let (psql, shop) = tokio::join!(psql_session(url), tokio::time::timeout(DEADLINE, shop_session(url)));
         let shop = shop.expect(url);
         // The short timeout is meant for the silent host, but during a stall it also expires for a live one.

@@ -392,7 +392,7 @@ mod tests {
         serve_connection(stream, remote, Router::new(), Arc::default(), CancellationToken::new(), slot).await;
 
         let mut response = String::new();
-        client.expect("a connection").read_to_string(&mut response).await.expect("an answer");
+        client.expect("a connection").read_to_string(&mut response).await.expect("a response");
         assert!(response.starts_with("HTTP/1.1 503"), "{response}");
         assert!(response.ends_with('}'), "{response}");
     }

@@ -40,7 +40,7 @@ async fn a_dropped_reply_breaks_the_connection_after_the_work_is_done() {
 
     let request =
         http_client().post(format!("{}/work", demo.url)).header("fault", "demo.after-work=drop-reply");
-    let error = request.send().await.expect_err("no answer");
+    let error = request.send().await.expect_err("no response");
 
     assert!(error.is_request(), "{error:?}");
     assert!(!error.is_connect(), "{error:?}");

@@ -159,7 +159,7 @@ async fn the_healthiest_instances_share_the_calls_also_if_none_is_ready() {
 }
 
 #[tokio::test]
-async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers() {
+async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_responds() {
     let all_frozen = FakeService::start(&[Mode::Frozen; 2]);
     let one_frozen = FakeService::start(&[Mode::Healthy, Mode::Frozen]);
 
@@ -242,7 +242,7 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
 }
 
 #[tokio::test]
-async fn a_proxy_that_answers_a_check_itself_does_not_make_its_url_wrong() {
+async fn a_proxy_that_responds_to_a_check_itself_does_not_make_its_url_wrong() {
     for (path, status, body) in [
         ("/readyz", StatusCode::FORBIDDEN, "<html>"),
         ("/healthz", StatusCode::OK, "ok"),

@@ -120,7 +120,7 @@ async fn a_503_with_retry_after_is_busy_and_without_it_unknown() {
 }
 
 #[tokio::test]
-async fn a_call_is_repeated_until_there_is_an_answer() {
+async fn a_call_is_repeated_until_there_is_a_response() {
     // The first attempt is executed but loses its response, the second one is rejected as "busy".
     let attempts = Arc::new(AtomicU32::new(0));
     let handler = {
@@ -187,7 +187,7 @@ async fn an_empty_body_parses_as_unit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_thousand_calls_at_once_are_all_answered() {
+async fn a_thousand_calls_at_once_all_get_a_response() {
     service_kit::limits::raise_nofile();
     let start_instance = || start(Router::new().route("/", get(|| async { Json(1) })));
     let first = start_instance();

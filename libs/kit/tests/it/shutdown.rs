@@ -42,7 +42,7 @@ async fn shutdown_drains_in_flight_requests() {
         move || async move {
             handler_started.notify_one();
             may_finish.notified().await;
-            "answered"
+            "responded"
         }
     };
 
@@ -64,7 +64,7 @@ async fn shutdown_drains_in_flight_requests() {
         };
         let (response, ()) = tokio::join!(send("/slow"), shut_down);
 
-        assert_eq!(response.unwrap().into_body(), "answered");
+        assert_eq!(response.unwrap().into_body(), "responded");
         demo.running.take().unwrap().join().await.unwrap();
     }
 }

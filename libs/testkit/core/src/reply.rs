@@ -27,7 +27,7 @@ pub struct Reply {
 
 /// Sends a request, and panics if no response arrives.
 pub async fn send(request: RequestBuilder) -> Reply {
-    Reply::fetch(request).await.expect("an answer")
+    Reply::fetch(request).await.expect("a response")
 }
 
 /// Sends a request to a service that may be down. Returns `None` if no response arrives.

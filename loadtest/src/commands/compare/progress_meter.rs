@@ -42,7 +42,7 @@ impl ProgressMeter {
             loop {
                 let now = progress.now();
                 self.bar.set_message(match now.phase {
-                    Phase::Burst => format!("{label}: {} of {} answered", now.answered, now.expected),
+                    Phase::Burst => format!("{label}: {} of {} responses", now.answered, now.expected),
                     Phase::Storm => format!("{label}: retry storm"),
                     Phase::Preparing => label.to_owned(),
                     Phase::Resting | Phase::Checking | Phase::Done => format!("{label}: counting"),

@@ -16,7 +16,6 @@ const SCRIPT_BYTES_MAX: usize = 4 * MIB;
 const SCRIPT: &str = include_str!("../../../scripts/own-shop.js");
 /// The file name and the source of each module.
 const MODULES: &[(&str, &str)] = &[
-    ("answer.js", include_str!("../../../scripts/race/answer.js")),
     ("buyer.js", include_str!("../../../scripts/race/buyer.js")),
     ("carts.js", include_str!("../../../scripts/race/carts.js")),
     ("cases.js", include_str!("../../../scripts/race/cases.js")),
@@ -32,6 +31,7 @@ const MODULES: &[(&str, &str)] = &[
     ("proxy.js", include_str!("../../../scripts/race/proxy.js")),
     ("redirects.js", include_str!("../../../scripts/race/redirects.js")),
     ("report.js", include_str!("../../../scripts/race/report.js")),
+    ("response.js", include_str!("../../../scripts/race/response.js")),
     ("run.js", include_str!("../../../scripts/race/run.js")),
     ("seats.js", include_str!("../../../scripts/race/seats.js")),
     ("settings.js", include_str!("../../../scripts/race/settings.js")),

@@ -34,7 +34,7 @@ pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats 
 
 /// Returns the latencies of the responses that match `predicate`.
 pub(super) fn latencies_ms(burst: &Burst, predicate: fn(&PurchaseResponse) -> bool) -> Vec<f64> {
-    let matching = burst.requests().filter(|request| predicate(request.answer));
+    let matching = burst.requests().filter(|request| predicate(request.response));
     matching.map(|request| request.latency_ms).collect()
 }
 

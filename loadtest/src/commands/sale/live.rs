@@ -139,7 +139,7 @@ impl<'a> LiveView<'a> {
         let percentiles_of = |predicate: fn(&PurchaseResponse) -> bool| {
             let times: Vec<_> = recent
                 .iter()
-                .filter(|request| predicate(request.answer))
+                .filter(|request| predicate(request.response))
                 .map(|request| request.latency_ms)
                 .collect();
             (!times.is_empty()).then(|| Percentiles::of(times))

@@ -140,7 +140,7 @@ impl SaleState {
         let quantity = u64::from(buyer.quantity).try_into().expect("`--quantity` is a valid quantity");
         let order = self.plan.burst_order(buyer.number).for_seats(quantity);
         let started_at = planned.unwrap_or_else(Instant::now);
-        let answers = if clicks_twice(arrival, self.double_clicks) {
+        let responses = if clicks_twice(arrival, self.double_clicks) {
             self.purchases.send_twice(user, &order, planned).await?.into()
         } else {
             vec![self.purchases.send(user, &order, 0, planned).await?]
@@ -149,7 +149,7 @@ impl SaleState {
         if self.reports_transactions {
             transaction_time::report(user, started_at);
         }
-        Ok(answers.iter().filter(|answer| is_sale(answer)).count() as u32)
+        Ok(responses.iter().filter(|response| is_sale(response)).count() as u32)
     }
 
     /// Returns how late the load generator has been.
@@ -204,7 +204,7 @@ impl SaleState {
         let samples = sent.requests().map(|request| Sample {
             at_s: at_s(request),
             ms: request.latency_ms,
-            is_error: is_error(request.answer),
+            is_error: is_error(request.response),
         });
         let mut series =
             TimeSeries::of(sent.wall.as_secs_f64(), samples, &changes, PercentileMethod::NearestRank);
@@ -222,7 +222,7 @@ impl SaleState {
         }
 
         let latencies_of = |predicate: fn(&PurchaseResponse) -> bool| {
-            let matching = sent.requests().filter(move |request| predicate(request.answer));
+            let matching = sent.requests().filter(move |request| predicate(request.response));
             matching.map(move |request| (at_s(request), request.latency_ms))
         };
         series.add_sale_latencies(latencies_of(is_sale), latencies_of(PurchaseResponse::is_sold_out));

@@ -38,9 +38,9 @@ impl Tally {
     }
 
     pub(super) fn add(&mut self, record: &Record) {
-        let Record { index: buyer, items, answer, .. } = record;
+        let Record { index: buyer, items, response, .. } = record;
         self.responses += 1;
-        if is_sale(answer) {
+        if is_sale(response) {
             // Buyer `n` wants event `n mod events`.
             let event = *buyer as usize % self.tickets_per_event.len();
             let seats = u64::from(items[0].quantity.get());
@@ -51,9 +51,9 @@ impl Tally {
             if !is_first_ticket {
                 self.double_charged += 1;
             }
-        } else if is_error(answer) {
+        } else if is_error(response) {
             self.errors += 1;
-            self.last_error = Some(answer.label());
+            self.last_error = Some(response.label());
         }
     }
 
@@ -90,8 +90,8 @@ mod tests {
 
         for (second_click, tickets, double_charged, errors) in cases {
             let mut tally = Tally::new(&plan);
-            for answer in [second_click.clone(), sale.clone()] {
-                tally.add(&Record::new(&plan.burst_order(7), 0, Duration::ZERO, Duration::ZERO, answer));
+            for response in [second_click.clone(), sale.clone()] {
+                tally.add(&Record::new(&plan.burst_order(7), 0, Duration::ZERO, Duration::ZERO, response));
             }
 
             assert_eq!(tally.tickets, tickets, "{second_click:?}");

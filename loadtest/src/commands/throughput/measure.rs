@@ -39,7 +39,7 @@ pub(super) enum Metric {
     /// The number of other responses that are not of the expected kind.
     Unexpected,
     /// The number of requests without a response.
-    Unanswered,
+    NoResponse,
     /// The number of responses that were too large to read.
     TooLarge,
 }
@@ -54,7 +54,7 @@ impl Metric {
             Self::BurstMs => format!("{BURST_BUYERS} buyers for {BURST_SEATS} seats, ms"),
             Self::Unavailable => "not counted: 503".into(),
             Self::Unexpected => "not counted: other responses".into(),
-            Self::Unanswered => "not counted: no response".into(),
+            Self::NoResponse => "not counted: no response".into(),
             Self::TooLarge => format!("not counted: {}", TooLarge(PurchaseResponse::LEN_MAX)),
         }
     }
@@ -64,7 +64,7 @@ impl Metric {
     }
 
     pub(super) fn has_unknown_outcome(self) -> bool {
-        matches!(self, Self::Unanswered | Self::TooLarge)
+        matches!(self, Self::NoResponse | Self::TooLarge)
     }
 
     pub(super) fn decimals(self) -> usize {
@@ -86,7 +86,7 @@ pub(super) struct Benchmark<'a> {
 impl Benchmark<'_> {
     /// Runs a measurement and returns its metrics, the main one first.
     pub(super) async fn measure(&self, measurement: Measurement) -> anyhow::Result<Vec<(Metric, f64)>> {
-        let is_sale = |answer: &PurchaseResponse| answer.is_completed() && !answer.replayed;
+        let is_sale = |response: &PurchaseResponse| response.is_completed() && !response.replayed;
         match measurement {
             Measurement::Sales => {
                 let plan = self.prepare(self.args.events, ENOUGH_SEATS).await?;
@@ -148,11 +148,11 @@ impl Benchmark<'_> {
                 let order = plan.burst_order(next_buyer.get());
                 next_buyer.set(next_buyer.get() + 1);
                 let sent_at = Instant::now();
-                let answer = self.shop.buy(&order, REQUEST_TIMEOUT).await;
-                if is_expected(&answer) {
+                let response = self.shop.buy(&order, REQUEST_TIMEOUT).await;
+                if is_expected(&response) {
                     tally.borrow_mut().latencies_ms.push(sent_at.elapsed().as_secs_f64() * 1000.0);
                 } else {
-                    tally.borrow_mut().add_error(&answer);
+                    tally.borrow_mut().add_error(&response);
                 }
             }
         });
@@ -174,8 +174,8 @@ impl Benchmark<'_> {
         let plan = Plan { buyers: BURST_BUYERS, ..self.prepare(1, BURST_SEATS).await? };
         let burst = send_buyers::burst(self.shop, &plan, REQUEST_TIMEOUT, &Progress::default()).await?.burst;
         let mut tally = Tally::default();
-        for record in burst.records.iter().filter(|record| !record.answer.is_final()) {
-            tally.add_error(&record.answer);
+        for record in burst.records.iter().filter(|record| !record.response.is_final()) {
+            tally.add_error(&record.response);
         }
 
         let unserved = burst.served_after_ms().values().filter(|ms| ms.is_none()).count();
@@ -195,12 +195,12 @@ struct Tally {
 }
 
 impl Tally {
-    fn add_error(&mut self, answer: &PurchaseResponse) {
-        let metric = match answer.status {
+    fn add_error(&mut self, response: &PurchaseResponse) {
+        let metric = match response.status {
             Some(503) => Metric::Unavailable,
             Some(_) => Metric::Unexpected,
-            None if answer.too_large().is_some() => Metric::TooLarge,
-            None => Metric::Unanswered,
+            None if response.too_large().is_some() => Metric::TooLarge,
+            None => Metric::NoResponse,
         };
         *self.errors.entry(metric).or_default() += 1.0;
     }

@@ -70,11 +70,11 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
     outln!("{}", describe_profiles(&contenders));
 
     let mut metrics = contenders.iter().flat_map(|contender| contender.metrics.keys());
-    let has_unanswered = metrics.any(|(_, metric)| metric.has_unknown_outcome());
+    let has_unknown_outcome = metrics.any(|(_, metric)| metric.has_unknown_outcome());
     for contender in contenders {
-        contender.target.close(if has_unanswered { Verdict::Unknown } else { Verdict::Pass }).await;
+        contender.target.close(if has_unknown_outcome { Verdict::Unknown } else { Verdict::Pass }).await;
     }
-    Ok(if has_unanswered { EXIT_UNKNOWN } else { 0 })
+    Ok(if has_unknown_outcome { EXIT_UNKNOWN } else { 0 })
 }
 
 impl<'a> Contender<'a> {

@@ -111,7 +111,7 @@ impl Load {
 
     /// Returns a reason if the load generator or the shop could not keep up with the schedule.
     fn why_behind(self, arrivals: &[Duration], records: &[Record]) -> Option<String> {
-        let unserved = arrivals.len() - records.iter().filter(|record| record.answer.is_final()).count();
+        let unserved = arrivals.len() - records.iter().filter(|record| record.response.is_final()).count();
         let planned_ms = |record: &Record| arrivals[record.index as usize].as_secs_f64() * 1000.0;
         let mut lateness = Lateness::default();
         records.iter().for_each(|record| lateness.add(record.sent_ms - planned_ms(record)));
@@ -147,7 +147,7 @@ impl Load {
 
         let sale_latencies_ms: Vec<_> = records
             .iter()
-            .filter(|record| record.answer.is_completed())
+            .filter(|record| record.response.is_completed())
             .map(|record| record.latency_ms)
             .collect();
         let events: Vec<_> = evidence.audits().map(Stock::of).collect();
@@ -173,7 +173,7 @@ pub(crate) fn seconds(rate: u32, is_quick: bool) -> u32 {
 /// Estimates [`Measured::race_ms`] from the timings in the shop's responses.
 fn race_ms(arrivals: &[Duration], records: &[Record]) -> Option<f64> {
     let sale = |record: &Record| {
-        let timings = record.answer.timings?;
+        let timings = record.response.timings?;
         let written = timings.written_at?.timestamp_micros() as f64 / 1000.0;
         let arrived = arrivals[record.index as usize].as_secs_f64() * 1000.0;
         Some(race_window::Sale { arrived, entered: written - timings.section_ms, written })
@@ -290,9 +290,9 @@ mod tests {
                 let latency =
                     if has(Fault::Slow) { rng.random_range(501..5000) } else { rng.random_range(1..500) };
                 let status = if has(Fault::Unserved) { 503 } else { 201 };
-                let answer = PurchaseResponse::parse(status, false, Some(1), b"{}");
+                let response = PurchaseResponse::parse(status, false, Some(1), b"{}");
                 let [lag, latency] = [lag, latency].map(Duration::from_millis);
-                Record::new(&plan.burst_order(buyer), 0, *at + lag, latency, answer)
+                Record::new(&plan.burst_order(buyer), 0, *at + lag, latency, response)
             });
             let why = load.why_behind(&arrivals, &records.collect::<Vec<_>>());
 

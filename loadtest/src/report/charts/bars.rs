@@ -83,7 +83,7 @@ impl Chart {
             let names: Vec<_> = others.iter().map(|strategy| side_name(strategy.name.name())).collect();
             note += &format!(
                 " Strategies that can oversell ({}) are left out, because they do more work. They sell extra \
-                 tickets, or ask the database again, where the others answer \"sold out\" from memory.",
+                 tickets, or ask the database again, where the others respond with \"sold out\" from memory.",
                 names.join(", ")
             );
         }

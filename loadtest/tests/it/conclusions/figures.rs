@@ -304,7 +304,7 @@ async fn exceptions_in_iterations_prevent_a_pass_but_not_the_status_0() {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn a_script_does_not_pass_if_the_metrics_omit_a_request_that_was_never_answered() {
+async fn a_script_does_not_pass_if_the_metrics_omit_a_request_without_a_response() {
     // This server accepts connections, and never responds.
     let frozen = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("'http://{}'", frozen.local_addr().unwrap());

@@ -150,7 +150,7 @@ async fn each_vu_has_its_own_connections() {
 }
 
 #[tokio::test]
-async fn an_answered_asynchronous_request_counts_however_its_iteration_ends() {
+async fn an_asynchronous_request_with_a_response_counts_however_its_iteration_ends() {
     // The first VU sends its requests, and never returns to its event loop. The second VU waits until the 500
     // has arrived. Then it either finishes, which makes the first VU throw, or aborts the test.
     // (the end of the first VU's code, the end of the second VU's code, exit status)

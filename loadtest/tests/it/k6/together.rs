@@ -109,11 +109,11 @@ async fn the_wait_is_not_part_of_the_time_of_a_request() {
       };";
     let run = run("vus: 2", code, 2).await;
     let times = run.output.lines().filter_map(|line| line.split_once(">> ")?.1.split_once(' '));
-    let (called, answered): (Vec<u64>, Vec<u64>) = times
-        .map(|(called, answered)| (called.parse::<u64>().unwrap(), answered.parse::<u64>().unwrap()))
+    let (called, responded): (Vec<u64>, Vec<u64>) = times
+        .map(|(called, responded)| (called.parse::<u64>().unwrap(), responded.parse::<u64>().unwrap()))
         .unzip();
     // Add 1 ms, because `Date.now` truncates to whole milliseconds.
-    let since_last_call_ms = (answered.iter().max().unwrap() - called.iter().max().unwrap() + 1) as f64;
+    let since_last_call_ms = (responded.iter().max().unwrap() - called.iter().max().unwrap() + 1) as f64;
     for metric in ["http_req_duration", "http_req_blocked"] {
         assert!(run.summary["metrics"][metric]["max"].as_f64().unwrap() <= since_last_call_ms, "{metric}");
     }

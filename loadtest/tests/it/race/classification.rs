@@ -116,13 +116,13 @@ async fn a_third_kind_of_response_is_unknown_until_sold_text_classifies_it() {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn an_answer_that_differs_from_a_sale_only_by_a_code_or_a_missing_id_is_unknown() {
+async fn a_response_that_differs_from_a_sale_only_by_a_code_or_a_missing_id_is_unknown() {
     let shops = [(r#"{"updated":1}"#, r#"{"updated":0}"#), (r#"{"order":#}"#, r#"{"order":0}"#)];
     for_each_concurrent(shops, async |(sale, conflict)| {
         let responses = Responses { status: 200, sale, last_sale: conflict, refusal: "Voll" };
         let (status, output) = race(responses, 5, "--twice 0").await;
         assert_eq!(status, Some(exit::UNKNOWN), "{output}");
-        assert!(output.contains(&format!("3  unknown         200 {conflict}")), "{output}");
+        assert!(output.contains(&format!("3  unknown        200 {conflict}")), "{output}");
     })
     .await;
 }

@@ -14,7 +14,7 @@ async fn a_large_hall_needs_few_vus_and_none_reads_the_earlier_responses() {
         export const { options, setup, teardown, handleSummary } = steps;
         export function rush(start) {
           console.log('a VU');
-          steps.rush({ ...start, get answers() { throw new Error('a VU has read the responses'); } });
+          steps.rush({ ...start, get responses() { throw new Error('a VU has read the responses'); } });
         }";
     fs::write(folder.path().join("own-shop.js"), script).unwrap();
 

@@ -39,7 +39,7 @@ async fn a_shop_that_says_sold_out_while_seats_are_free_passes_with_that_observa
 async fn a_503_gets_a_warning_but_an_oversell_needs_none() {
     // (shop, exit status, whether the warning appears)
     let cases = [
-        (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, exit::OK, true),
+        (ShopSpec { trouble: Trouble::LosesResponses, ..CORRECT }, exit::OK, true),
         (
             ShopSpec { trouble: Trouble::LimitsRate, stock: Stock::OneTooMany, ..CORRECT },
             exit::VIOLATION,
@@ -58,7 +58,7 @@ async fn a_503_gets_a_warning_but_an_oversell_needs_none() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn an_observation_of_an_earlier_round_appears_once_in_the_last_report() {
-    let cases = [(Trouble::LosesAnswers, RATE_LIMIT), (Trouble::Optimistic, REFUSED_TOO_EARLY)];
+    let cases = [(Trouble::LosesResponses, RATE_LIMIT), (Trouble::Optimistic, REFUSED_TOO_EARLY)];
     let cases = cases.into_iter().flat_map(|case| [(case, 1), (case, 2)]);
     for_each_concurrent(cases, async |((trouble, message), last_troubled_round)| {
         let shop = Shop::start(ShopSpec { trouble, ..CORRECT }).await;

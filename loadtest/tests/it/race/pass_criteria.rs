@@ -57,7 +57,7 @@ async fn a_shop_does_not_pass_if_errors_after_a_sale_can_hide_an_oversell() {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn a_count_that_includes_a_waiting_list_accuses_only_a_shop_whose_answers_show_an_oversell() {
+async fn a_count_that_includes_a_waiting_list_accuses_only_a_shop_whose_responses_show_an_oversell() {
     let correct = ShopSpec { rows: Rows::WithWaitingList, ..CORRECT };
     tokio::join!(
         assert_race(correct, Evidence::Count, exit::UNKNOWN, "disagree: 11 tickets, but 5 sales"),

@@ -78,7 +78,7 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
         (Reset::DoesNothing, exit::UNKNOWN, "No purchase succeeded"),
         (Reset::AddsSeats, exit::UNKNOWN, "the reset check failed"),
         (Reset::KeepsTickets, exit::UNKNOWN, "the reset check failed"),
-        (Reset::Stops(200), exit::UNKNOWN, "Round 2 of 3:  answers"),
+        (Reset::Stops(200), exit::UNKNOWN, "Round 2 of 3:  responses"),
         (Reset::Stops(202), exit::ERROR, "--reset: the URL returned 202"),
         (Reset::Stops(500), exit::ERROR, "--reset: the URL returned 500"),
     ];

@@ -117,7 +117,7 @@ pub(crate) enum Trouble {
     /// It rejects each purchase's first attempt with 429.
     LimitsRate,
     /// It processes each purchase's first attempt, but returns 503.
-    LosesAnswers,
+    LosesResponses,
     /// In the rush, it sells and then closes the connection.
     Crashes,
     /// It returns 500 for exactly the oversold tickets.
@@ -564,7 +564,7 @@ async fn handle_purchase(
         || (trouble == Trouble::FailsAfterSaleInRush && shop.is_rush_buyer(buyer));
     match shop.buy(&request, attempt).await {
         Outcome::Sold(_) | Outcome::Repeated(_) if fails_after_sale => status_code(500).into_response(),
-        _ if trouble == Trouble::LosesAnswers && attempt == 1 => status_code(503).into_response(),
+        _ if trouble == Trouble::LosesResponses && attempt == 1 => status_code(503).into_response(),
         // Kills the connection's task without printing a panic message.
         Outcome::Sold(_) if trouble == Trouble::Crashes && attempt == 1 && shop.is_rush_buyer(buyer) => {
             std::panic::resume_unwind(Box::new(()))

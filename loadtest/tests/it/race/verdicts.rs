@@ -58,7 +58,7 @@ pub(super) fn generate_spec(seed: u64) -> ShopSpec {
     let troubles = [
         Trouble::Optimistic,
         Trouble::LimitsRate,
-        Trouble::LosesAnswers,
+        Trouble::LosesResponses,
         Trouble::Crashes,
         Trouble::HidesOversell,
         Trouble::Queues,
@@ -152,7 +152,7 @@ fn assert_claims_are_true(shop: &Shop, spec: ShopSpec, status: Option<i32>, outp
         assert_eq!(spec.trouble, Trouble::Optimistic, "{context}");
     }
     if has_phrase(output, RATE_LIMIT) {
-        let may_look_throttled = matches!(spec.trouble, Trouble::LimitsRate | Trouble::LosesAnswers)
+        let may_look_throttled = matches!(spec.trouble, Trouble::LimitsRate | Trouble::LosesResponses)
             || spec.refusal == Refusal::Status(429);
         assert!(may_look_throttled, "false rate limit warning: {context}");
     }
@@ -202,7 +202,7 @@ async fn a_generated_shop_gets_a_true_verdict() {
         let is_clear = !output.contains("Unknown") && !has_inexact_count(&output);
         // With a count, the verdict must be clear, unless no response was recognizable as a sale.
         let lacks_a_sale = output.contains("No purchase succeeded")
-            || (matches!(spec.trouble, Trouble::Crashes | Trouble::LosesAnswers)
+            || (matches!(spec.trouble, Trouble::Crashes | Trouble::LosesResponses)
                 && has_phrase(&output, "but 0 sales"));
 
         assert!(
@@ -212,7 +212,7 @@ async fn a_generated_shop_gets_a_true_verdict() {
 
         // Avoid an undetectable oversell, where the extra ticket belongs to a duplicate whose response was
         // lost.
-        let loses_duplicates = spec.trouble == Trouble::LosesAnswers && spec.keys == Keys::Race;
+        let loses_duplicates = spec.trouble == Trouble::LosesResponses && spec.keys == Keys::Race;
         if loses_duplicates && spec.stock != Stock::Correct {
             spec.stock = Stock::Race;
         }
@@ -225,9 +225,9 @@ async fn a_generated_shop_gets_a_true_verdict() {
         }
 
         let (status, output) = race(spec, Evidence::Responses).await;
-        let answers_all = matches!(spec.trouble, Trouble::None | Trouble::Optimistic);
+        let responds_to_all = matches!(spec.trouble, Trouble::None | Trouble::Optimistic);
         let has_ids = !matches!(spec.ids, Ids::OnlyTheBuyer | Ids::Nothing | Ids::SeatsLeft);
-        let may_be_unknown = !answers_all || (!has_ids && spec.seats > 1);
+        let may_be_unknown = !responds_to_all || (!has_ids && spec.seats > 1);
 
         assert!(status != exit::UNKNOWN || may_be_unknown, "seed {seed}: {spec:?}\n{output}");
     })
@@ -308,7 +308,7 @@ async fn several_rounds_are_at_least_as_conclusive_as_one_run() {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_and_a_quantity() {
+async fn a_generated_safe_shop_passes_although_its_responses_repeat_a_row_a_price_and_a_quantity() {
     for_each_concurrent(seeds_or(if testkit::is_thorough() { "0..24" } else { "0..2" }), async |seed| {
         let safe = ShopSpec { stock: Stock::Correct, keys: Keys::Replays, ..generate_spec(seed) };
         let has_count = seed % 2 == 0 || safe.trouble == Trouble::Queues;
@@ -350,9 +350,9 @@ async fn typical_shops_get_the_expected_status_and_message() {
         (ShopSpec { refusal: Refusal::OkInOtherWords, ..CORRECT }, exit::OK, "counts once"),
         (ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, exit::OK, "counts once"),
         (ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, exit::UNKNOWN, "final burst got 429"),
-        (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, exit::OK, "counts once"),
+        (ShopSpec { trouble: Trouble::LosesResponses, ..CORRECT }, exit::OK, "counts once"),
         (
-            ShopSpec { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT },
+            ShopSpec { trouble: Trouble::LosesResponses, seats: 1, ..CORRECT },
             exit::UNKNOWN,
             "an unknown outcome",
         ),
@@ -395,7 +395,7 @@ async fn typical_shops_get_the_expected_status_and_message() {
             ShopSpec { stock: Stock::Empty, refusal: Refusal::Page, ..CORRECT },
             exit::UNKNOWN,
             // The page's title is "No \x1b[2Jentry". The ESC must be removed, or it would clear the screen.
-            "  refusal         403 No [2Jentry\n",
+            "  refusal        403 No [2Jentry\n",
         ),
     ];
 

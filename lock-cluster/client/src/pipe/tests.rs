@@ -59,7 +59,7 @@ async fn a_silent_node_is_reported_soon_and_its_connection_is_closed_later() {
     };
 
     tokio::select! {
-        answer = pipe.call(CALL) => assert_eq!(answer, None),
+        response = pipe.call(CALL) => assert_eq!(response, None),
         () = silent_member => unreachable!(),
     }
 
@@ -80,8 +80,8 @@ async fn a_node_that_reads_one_byte_per_second_hits_the_write_deadline() {
     };
 
     tokio::select! {
-        answer = timeout(WRITE_DEADLINE + Duration::from_millis(1), pipe.call(CALL)) => {
-            assert_eq!(answer, Ok(None));
+        response = timeout(WRITE_DEADLINE + Duration::from_millis(1), pipe.call(CALL)) => {
+            assert_eq!(response, Ok(None));
         }
         () = slow_member => unreachable!(),
     }
@@ -105,7 +105,7 @@ async fn idle_time_does_not_count_as_unresponsiveness() {
     };
 
     tokio::select! {
-        answer = pipe.call(CALL) => panic!("the call ended early: {answer:?}"),
+        response = pipe.call(CALL) => panic!("the call ended early: {response:?}"),
         () = silent_member => {}
     }
 }
@@ -137,13 +137,13 @@ async fn a_silent_connection_is_replaced_but_kept_open_and_a_resent_call_only_re
     // (the member's response to the resent call, what the caller gets)
     let cases =
         [(Ok(CallResponse::Closed), Some(Ok(CallResponse::Closed))), (Err(Reason::Overloaded.into()), None)];
-    for (answer, expected) in cases {
+    for (response, expected) in cases {
         let (pipe, mut old_connection, mut new_connection) = pipe_with_successor(Duration::ZERO);
         let started_at = Instant::now();
         let respond = async {
             expect_call(&mut FrameReader::new(&mut new_connection)).await;
             let mut frame = BytesMut::new();
-            put(&mut frame, &Response { id: 1, result: answer.clone() }, RESPONSE_BYTES_MAX).unwrap();
+            put(&mut frame, &Response { id: 1, result: response.clone() }, RESPONSE_BYTES_MAX).unwrap();
             new_connection.write_all(&frame).await.unwrap();
         };
 
@@ -172,7 +172,7 @@ async fn a_member_that_is_only_far_away_gets_no_call_twice() {
     };
 
     tokio::select! {
-        answer = pipe.call(CALL) => panic!("the call ended early: {answer:?}"),
+        response = pipe.call(CALL) => panic!("the call ended early: {response:?}"),
         byte = new_connection.read_u8() => panic!("the second connection was used: {byte:?}"),
         _ = timeout(3 * UNRESPONSIVE_TIMEOUT, echo_pings) => {}
     }

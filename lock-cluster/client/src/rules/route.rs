@@ -52,10 +52,10 @@ impl Nodes {
     }
 
     /// Records `node` as the leader if its final response proves that. Returns whether the leader changed.
-    pub fn learn<T>(&mut self, node: &NodeUrl, answer: &Result<T, Problem>) -> bool {
+    pub fn learn<T>(&mut self, node: &NodeUrl, response: &Result<T, Problem>) -> bool {
         // As final responses, these statuses come only from the leader (503 is a lock wait timeout). By
         // contrast, any member can reject a malformed request or a wrong token.
-        let proves_leadership = match answer {
+        let proves_leadership = match response {
             Ok(_) => true,
             Err(problem) => {
                 matches!(problem.reason.status(), NOT_FOUND | CONFLICT | GONE | SERVICE_UNAVAILABLE)
@@ -122,7 +122,7 @@ impl Route {
             }
             Some(Err(problem)) if problem.reason == Reason::NoLeader => {}
             Some(Err(problem)) if is_outcome_unknown(&problem) => self.in_doubt = true,
-            Some(answer) => return ControlFlow::Break(answer),
+            Some(response) => return ControlFlow::Break(response),
             None => self.in_doubt = true,
         }
 
@@ -168,7 +168,7 @@ mod tests {
     }
 
     fn retry_delay(flow: ControlFlow<Result<(), Problem>, Duration>) -> Duration {
-        flow.continue_value().expect("no final answer")
+        flow.continue_value().expect("no final response")
     }
 
     #[test]

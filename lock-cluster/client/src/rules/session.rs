@@ -121,8 +121,8 @@ impl Session {
     }
 
     /// Handles the response to the keep-alive that was sent at `sent_at`.
-    pub fn kept_alive(&mut self, sent_at: Duration, now: Duration, answer: CallResult) {
-        match answer {
+    pub fn kept_alive(&mut self, sent_at: Duration, now: Duration, response: CallResult) {
+        match response {
             // Too late: callers may have seen the loss already.
             _ if self.is_lost(now) => self.lose(),
             Ok(done) => {
@@ -161,8 +161,8 @@ impl Session {
 
     /// Handles the response to an acquire. `in_doubt` means that an earlier request for the same call may
     /// have taken effect. An attempt that has not [finished](Self::has_finished) afterwards must be released.
-    pub fn acquired(&mut self, id: AcquireId, answer: CallResult, in_doubt: bool) -> Acquired {
-        let problem = match answer {
+    pub fn acquired(&mut self, id: AcquireId, response: CallResult, in_doubt: bool) -> Acquired {
+        let problem = match response {
             Ok(CallResponse::Granted(granted)) => return Acquired::Granted(granted),
             Ok(other) => Problem::new(Reason::Other, format!("unexpected response to an acquire: {other:?}")),
             Err(problem) => problem,
@@ -198,8 +198,8 @@ impl Session {
     ///
     /// The cluster also accepts the release of an id that it has never seen. An acquire with this id that
     /// arrives later is then not granted.
-    pub fn released(&mut self, id: AcquireId, answer: CallResult) -> Option<Result<(), Problem>> {
-        match answer {
+    pub fn released(&mut self, id: AcquireId, response: CallResult) -> Option<Result<(), Problem>> {
+        match response {
             // `NotHeld` counts as success: the attempt holds nothing either way.
             Ok(_) | Err(Problem { reason: Reason::NotHeld, .. }) => {
                 self.ids.finish(id.get(), SeenByCluster::Yes);
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_does_not_restore_a_lost_session() {
+    fn a_late_response_does_not_restore_a_lost_session() {
         let mut session = session();
         session.kept_alive(START + 4_000 * MS, START + TTL, keep_alive_response());
         assert!(session.is_lost(START), "a loss is final");

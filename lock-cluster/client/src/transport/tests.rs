@@ -58,7 +58,7 @@ async fn serve_calls(connection: DuplexStream, delay: Duration, received: CallLo
         received.lock().unwrap().push(ReceivedCall { call: call.clone(), arrived_at: clock::now() });
         sleep(delay).await;
 
-        let answer = Ok(match call {
+        let result = Ok(match call {
             Call::Open(_, open) => CallResponse::Opened(Opened { ttl_ms: open.ttl_ms, created: true }),
             Call::Acquire(_, lock_api::Acquire { acquire_id, names, .. }) => {
                 CallResponse::Granted(Granted { acquire_id, names, fencing_token: FencingToken::new(1) })
@@ -68,7 +68,7 @@ async fn serve_calls(connection: DuplexStream, delay: Duration, received: CallLo
             Call::Close(_) | Call::KeepAlive(..) => CallResponse::Closed,
         });
         let mut buffer = bytes::BytesMut::new();
-        put(&mut buffer, &lock_api::Response { id, result: answer }, RESPONSE_BYTES_MAX).unwrap();
+        put(&mut buffer, &lock_api::Response { id, result }, RESPONSE_BYTES_MAX).unwrap();
         writer.write_all(&buffer).await.unwrap();
     }
 }
@@ -133,9 +133,9 @@ async fn a_frozen_leader_costs_the_hedging_delay_only_once() {
     // The deadline is 3 seconds away, so the call fails if it waits out the hedging delay twice.
     let hedge_after = 2 * SECOND;
     let deadline = elected_at + SECOND / 2;
-    let FinalReply { answer, in_doubt } =
+    let FinalReply { response, in_doubt } =
         transport.call_with_failover(deadline, |node| (reply(node), hedge_after)).await.unwrap();
-    assert_eq!(answer, Ok(()));
+    assert_eq!(response, Ok(()));
     assert!(in_doubt, "the frozen leader may have received the request");
 }
 

@@ -88,7 +88,7 @@ pub(super) enum Phase {
 
 impl Acquisition {
     /// Returns the reply to this request or a retry of it.
-    pub(super) fn answer(&self) -> AcquireStatus {
+    pub(super) fn response(&self) -> AcquireStatus {
         match self {
             Self::Active(Active { phase: Phase::Waiting { .. }, .. }) => AcquireStatus::Queued,
             Self::Active(Active { phase: Phase::Granted { fencing_token, .. }, names, .. }) => {

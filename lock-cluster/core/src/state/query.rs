@@ -53,7 +53,7 @@ impl LockState {
     pub fn acquisition(&self, session_id: SessionId, acquire_id: AcquireId) -> Option<AcquireStatus> {
         let session = self.sessions.get(&session_id)?;
         let acquisition = session.acquisitions.get(&acquire_id)?;
-        Some(acquisition.answer())
+        Some(acquisition.response())
     }
 
     /// Lists each waiting [`Delivery`] that has not been abandoned. Omits requests with too many to track.

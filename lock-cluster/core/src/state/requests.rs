@@ -33,7 +33,7 @@ impl LockState {
             if let Acquisition::Active(active) = existing {
                 active.deliveries.add(delivery);
             }
-            return Ok(Reply::Acquire(existing.answer()));
+            return Ok(Reply::Acquire(existing.response()));
         }
         self.check_new_id(key)?;
 
@@ -59,7 +59,7 @@ impl LockState {
         if all_free {
             self.grant(key, changes);
         }
-        Ok(Reply::Acquire(self.stored_acquisition(key).answer()))
+        Ok(Reply::Acquire(self.stored_acquisition(key).response()))
     }
 
     /// Withdraws one [`Delivery`] of a request, and ends the acquisition if that was the last one.
@@ -80,7 +80,7 @@ impl LockState {
         match session.acquisitions.get(&key.acquire_id) {
             // It has already ended, or another delivery remains, through which the client may have received
             // the lock.
-            Some(existing) => Ok(Reply::Acquire(existing.answer())),
+            Some(existing) => Ok(Reply::Acquire(existing.response())),
             None if session.has_acknowledged(key.acquire_id) => Err(Rejection::Acknowledged),
             None => Err(self.insert_tombstone(key)),
         }

@@ -73,8 +73,8 @@ impl LockState {
         // Acknowledging an id above all known ones would block future requests. In these comparisons, `None`
         // is lower than any id.
         let last_stored = session.acquisitions.last_key_value().map(|(&id, _)| id);
-        let last_answered = last_stored.max(session.acknowledged);
-        if acknowledged > last_answered {
+        let last_with_response = last_stored.max(session.acknowledged);
+        if acknowledged > last_with_response {
             return Err(Rejection::NeverAnswered);
         }
 

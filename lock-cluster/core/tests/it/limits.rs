@@ -92,7 +92,7 @@ fn a_session_has_at_most_1024_unacknowledged_requests() {
     assert_eq!(
         retry_reply,
         Reply::Acquire(AcquireStatus::Ended(EndReason::Released)),
-        "known requests still get their answer"
+        "known requests still get their response"
     );
 
     acknowledge(&mut state, ANA, 1_000);

@@ -246,7 +246,9 @@ fn tally_results(applied: &Applied, tally: &mut Tally) {
     let variant_name = |debug: String| debug.split([' ', '(', '{']).next().unwrap_or_default().to_owned();
     match &applied.reply {
         Reply::Acquire(AcquireStatus::Ended(reason)) => record(format!("Reply Acquire({reason:?})")),
-        Reply::Acquire(answer) => record(format!("Reply Acquire({})", variant_name(format!("{answer:?}")))),
+        Reply::Acquire(response) => {
+            record(format!("Reply Acquire({})", variant_name(format!("{response:?}"))))
+        }
         Reply::Rejected(rejection) => record(format!("Reply Rejected({rejection:?})")),
         Reply::KeptAlive { broken, .. } if !broken.is_empty() => record("reminded of a broken lock".into()),
         reply => record(format!("Reply {}", variant_name(format!("{reply:?}")))),

@@ -50,8 +50,8 @@ scripts! {
     a_waiter_that_timed_out_leaves_the_queue,
     a_waiter_whose_session_expired_gets_no_lock,
     an_abandon_keeps_a_lock_that_was_granted_over_another_node,
-    an_acknowledged_answer_is_forgotten,
-    an_unanswered_id_cannot_be_acknowledged,
+    an_acknowledged_response_is_forgotten,
+    an_id_without_a_response_cannot_be_acknowledged,
     an_acquire_without_wait_respects_the_queue,
     an_id_belongs_to_one_set_of_names,
     names_in_opposite_order_do_not_deadlock,
@@ -60,7 +60,7 @@ scripts! {
     locks_are_not_reentrant,
     a_deadline_includes_its_last_millisecond,
     a_release_grants_the_lock_to_the_first_waiter,
-    the_same_id_gets_the_same_answer,
+    the_same_id_gets_the_same_response,
     time_never_goes_back,
     tokens_grow_after_a_restart,
     tokens_can_be_raised_after_a_loss,
@@ -210,7 +210,7 @@ impl Runner {
                 format!("alive for {}, but broken: {}", ttl.get(), broken.join(", "))
             }
             Reply::SessionClosed => "closed".into(),
-            Reply::Acquire(answer) => format_answer(answer),
+            Reply::Acquire(response) => format_response(response),
             Reply::Released => "released".into(),
             Reply::Broken { session_id, acquire_id, names } => {
                 format!("broken: {names} of {}/{acquire_id}", self.client_names[session_id])
@@ -264,8 +264,8 @@ impl Runner {
     }
 }
 
-fn format_answer(answer: &AcquireStatus) -> String {
-    match answer {
+fn format_response(response: &AcquireStatus) -> String {
+    match response {
         AcquireStatus::Granted { fencing_token, names } => format!("granted: {names}, token {fencing_token}"),
         AcquireStatus::Queued => "queued".into(),
         AcquireStatus::Ended(EndReason::Held) => "not free".into(),

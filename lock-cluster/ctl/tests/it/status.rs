@@ -103,7 +103,7 @@ async fn status_succeeds_only_while_a_majority_runs() {
     let StatusOutput { code, table, .. } = run_status(&cluster.urls()).await;
     assert_eq!(code, Some(0), "{table}");
     assert!(table.contains("leader"), "{table}");
-    assert!(table.contains("no answer"), "{table}");
+    assert!(table.contains("no response"), "{table}");
 
     // With both stopped, it has none.
     cluster.stop((leader + 2) % 3).await;
@@ -120,7 +120,7 @@ async fn status_succeeds_only_while_a_majority_runs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn status_fails_if_the_leader_answers_and_cannot_write() {
+async fn status_fails_if_the_leader_responds_and_cannot_write() {
     let cluster = LockCluster::start_with(1, |config| config.enable_faults = true).await;
     assert_eq!(run_status(&cluster.urls()).await.code, Some(0));
 

@@ -17,8 +17,8 @@ async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
     for polls in 0..POLLS_MAX {
         let id = AcquireId::new(polls as u64 + 1);
         let acquire = service.acquire(Batching::AtOnce, session_id, id, names(&["gate"]), wait(LONG_WAIT_MS));
-        if let Some(answer) = cut_after(polls, acquire).await {
-            assert_granted(&answer.unwrap());
+        if let Some(response) = cut_after(polls, acquire).await {
+            assert_granted(&response.unwrap());
             assert!(polls >= 2, "an acquire waits at least for its commit");
             return;
         }
@@ -52,8 +52,8 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
 
         // This is a retry, or the first attempt if `hand_over` was dropped before it sent its release.
         release(&service, holder, id).await;
-        if let Some(answer) = outcome {
-            assert_granted(&answer.unwrap());
+        if let Some(response) = outcome {
+            assert_granted(&response.unwrap());
             assert!(polls >= 3, "a queued acquire waits for its commit and for the lock");
             return;
         }
@@ -145,7 +145,7 @@ async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_loc
     tokio::select! {
         biased;
         () = wait_for_waiters(service, 1) => {}
-        answer = &mut waiter => panic!("the acquire did not wait: {answer:?}"),
+        response = &mut waiter => panic!("the acquire did not wait: {response:?}"),
     }
 
     // The waiter disconnects while the leader has no quorum, so its `Abandon` cannot be committed yet.

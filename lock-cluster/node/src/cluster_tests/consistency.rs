@@ -48,7 +48,7 @@ async fn responses_survive_a_failover_and_a_full_restart() {
     let old_leader = cluster.leader().await;
     cluster.stop(old_leader).await;
     let retry = cluster.acquire_now(session_id, 1, "gate").await;
-    assert_eq!(retry, first_grant, "another node gives the same answer");
+    assert_eq!(retry, first_grant, "another node gives the same response");
 
     // Full restart.
     for index in 0..3 {
@@ -62,7 +62,7 @@ async fn responses_survive_a_failover_and_a_full_restart() {
     assert_eq!(
         cluster.acquire_now(session_id, 1, "gate").await,
         first_grant,
-        "the answer is the same after all nodes restart"
+        "the response is the same after all nodes restart"
     );
     let next_grant = cluster.acquire_now(session_id, 2, "yard").await;
     assert!(token(&next_grant) > token(&first_grant));
@@ -101,7 +101,7 @@ async fn a_lagging_and_a_new_node_are_given_the_snapshot() {
     // applied the log.
     cluster.stop(leader).await;
     let retry = cluster.acquire_now(session_id, 1, "gate").await;
-    assert_eq!(retry, first_grant, "remembered answers travel in snapshots");
+    assert_eq!(retry, first_grant, "remembered responses travel in snapshots");
     let release_reply = cluster.propose(Command::Release { session_id, acquire_id: AcquireId::new(1) }).await;
     assert_eq!(release_reply, Ok(Reply::Released));
 }

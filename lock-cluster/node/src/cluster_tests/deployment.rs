@@ -192,7 +192,7 @@ impl Deployment {
                 .propose(Batching::AtOnce, Command::OpenSession { session_id, ttl, label: label.clone() })
                 .await
                 .ok()?;
-            let answer = leader
+            let response = leader
                 .acquire(Batching::AtOnce, session_id, AcquireId::new(1), lock_names.clone(), WaitMs::ZERO)
                 .await
                 .ok()?;
@@ -208,7 +208,7 @@ impl Deployment {
             };
             // On a timeout, start over, because the leader may have changed.
             testkit::found_within(Duration::from_secs(1), async || is_replicated().then_some(())).await?;
-            Some(token(&answer))
+            Some(token(&response))
         })
         .await;
 

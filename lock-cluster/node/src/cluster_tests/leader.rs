@@ -121,8 +121,8 @@ where
     loop {
         match call().await {
             Err(problem) if reasons.contains(&problem.reason) => {
-                assert!(started_at.elapsed() < DEADLINE, "there is still no final answer: {problem}");
-                eprintln!("repeated, because the answer was: {problem}");
+                assert!(started_at.elapsed() < DEADLINE, "there is still no final response: {problem}");
+                eprintln!("repeated, because the response was: {problem}");
             }
             result => return result,
         }

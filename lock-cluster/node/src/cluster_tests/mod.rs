@@ -261,13 +261,13 @@ async fn wait_for_waiters(service: &LockService, count: usize) {
 }
 
 #[track_caller]
-fn assert_granted(answer: &AcquireStatus) {
-    assert!(matches!(answer, AcquireStatus::Granted { .. }), "not granted: {answer:?}");
+fn assert_granted(response: &AcquireStatus) {
+    assert!(matches!(response, AcquireStatus::Granted { .. }), "not granted: {response:?}");
 }
 
 /// Returns the fencing token of a grant. Panics if the acquire was not granted.
-fn token(answer: &AcquireStatus) -> u64 {
-    match answer {
+fn token(response: &AcquireStatus) -> u64 {
+    match response {
         AcquireStatus::Granted { fencing_token, .. } => fencing_token.get(),
         other => panic!("not granted: {other:?}"),
     }

@@ -30,7 +30,7 @@ async fn a_node_that_does_not_know_the_secret_is_kept_out() {
     }
     let stranger = cluster.node(2).service().status();
     assert!(stranger.last_log_index <= before.last_log_index, "{stranger:?}");
-    assert!(stranger.term <= before.term, "no member answers its requests for votes");
+    assert!(stranger.term <= before.term, "no member responds to its requests for votes");
 
     // With the right secret, it catches up.
     cluster.stop(2).await;

@@ -140,10 +140,10 @@ pub(crate) async fn acquire(
 
     let _permit = api.waiter_limit.try_acquire()?;
     let acquire_id = acquire.acquire_id;
-    let answer = api.service.acquire_traced(Batching::AtOnce, session_id, acquire).await?;
+    let response = api.service.acquire_traced(Batching::AtOnce, session_id, acquire).await?;
 
-    let reason = already_released_reason(&answer);
-    let done = acquire_response(acquire_id, answer)
+    let reason = already_released_reason(&response);
+    let done = acquire_response(acquire_id, response)
         .map_err(|problem| ApiError::from(problem).with_reason(reason))?;
     match done {
         CallResponse::Granted(granted) => {
@@ -180,9 +180,9 @@ pub(crate) async fn release(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Returns the `reason` field of the error `already-released`, if `answer` leads to that error.
-fn already_released_reason(answer: &AcquireStatus) -> Option<&'static str> {
-    match answer {
+/// Returns the `reason` field of the error `already-released`, if `response` leads to that error.
+fn already_released_reason(response: &AcquireStatus) -> Option<&'static str> {
+    match response {
         AcquireStatus::Ended(EndReason::Released) => Some("released"),
         AcquireStatus::Ended(EndReason::Abandoned) => Some("abandoned"),
         AcquireStatus::Ended(EndReason::Broken) => Some("broken"),

@@ -116,9 +116,9 @@ impl Replica {
         }
 
         // Wake the requests only after the mutex is released.
-        for (wake_tx, answer) in wakeups {
+        for (wake_tx, response) in wakeups {
             // If the request was just dropped, `AbandonOnDrop` releases its locks.
-            let _ = wake_tx.send(answer);
+            let _ = wake_tx.send(response);
         }
         replies
     }

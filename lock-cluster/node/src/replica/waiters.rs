@@ -85,7 +85,7 @@ impl Waiters {
         event: &Event,
         wakeups: &mut Vec<(oneshot::Sender<AcquireStatus>, AcquireStatus)>,
     ) {
-        let (key, answer) = match event {
+        let (key, response) = match event {
             Event::Granted { session_id, acquire_id, fencing_token, names } => {
                 let granted = AcquireStatus::Granted { fencing_token: *fencing_token, names: names.clone() };
                 ((*session_id, *acquire_id), granted)
@@ -98,7 +98,7 @@ impl Waiters {
 
         let waiters = self.by_acquire.remove(&key).unwrap_or_default();
         self.count -= waiters.len();
-        wakeups.extend(waiters.into_iter().map(|waiter| (waiter.wake_tx, answer.clone())));
+        wakeups.extend(waiters.into_iter().map(|waiter| (waiter.wake_tx, response.clone())));
     }
 }
 
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn all_requests_of_one_attempt_are_answered() {
+    fn all_requests_of_one_attempt_get_a_response() {
         let mut waiters = Waiters::default();
         let mut original = waiters.register(key(2, 1), FIRST_DELIVERY, TERM).unwrap();
         let mut retry = waiters.register(key(2, 1), SECOND_DELIVERY, TERM).unwrap();
@@ -152,8 +152,8 @@ mod tests {
             waiters.collect_wakeups(event, &mut wakeups);
         }
         assert_eq!(wakeups.len(), 2);
-        for (wake_tx, answer) in wakeups {
-            wake_tx.send(answer).unwrap();
+        for (wake_tx, response) in wakeups {
+            wake_tx.send(response).unwrap();
         }
 
         for wake_rx in [&mut original, &mut retry] {

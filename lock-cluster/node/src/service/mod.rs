@@ -126,8 +126,8 @@ impl<R: ServiceRt> LockService<R> {
             Call::Release(session_id, acquire_id) => Command::Release { session_id, acquire_id },
             Call::Acquire(session_id, acquire) => {
                 let acquire_id = acquire.acquire_id;
-                let answer = self.acquire_traced(batching, session_id, acquire).await?;
-                return acquire_response(acquire_id, answer);
+                let response = self.acquire_traced(batching, session_id, acquire).await?;
+                return acquire_response(acquire_id, response);
             }
         };
 
@@ -202,9 +202,9 @@ impl<R: ServiceRt> LockService<R> {
         let command = Command::Acquire { session_id, acquire_id, names, wait, delivery };
         let result = match self.propose(batching, command).await {
             Ok(Reply::Acquire(AcquireStatus::Queued)) => self.wait_for_grant(&mut wake_rx, wait).await,
-            Ok(Reply::Acquire(answer)) => Ok(answer),
+            Ok(Reply::Acquire(response)) => Ok(response),
             Ok(Reply::Rejected(rejection)) => Err(rejection.into()),
-            Ok(other) => unreachable!("an acquire is never answered with {other:?}"),
+            Ok(other) => unreachable!("an acquire never gets the response {other:?}"),
             Err(error) => Err(error),
         };
 
@@ -230,7 +230,7 @@ impl<R: ServiceRt> LockService<R> {
         let wait_max = Duration::from_millis(wait.get()) + self.timing().scale(WAIT_GRACE);
         loop {
             match R::timeout(QUORUM_CHECK_INTERVAL, &mut *wake_rx).await {
-                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Ok(response)) => return Ok(response),
                 Ok(Err(_closed)) if self.inner.stopped.is_cancelled() => {
                     return Err(Reason::ShuttingDown.into());
                 }
@@ -321,9 +321,9 @@ impl Drop for AbandonOnDrop {
 }
 
 /// Converts a finished acquire into its response.
-pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireStatus) -> CallResult {
+pub(crate) fn acquire_response(acquire_id: AcquireId, response: AcquireStatus) -> CallResult {
     let already_released = |detail| Err(Problem::new(Reason::AlreadyReleased, detail));
-    match answer {
+    match response {
         AcquireStatus::Granted { fencing_token, names } => {
             Ok(CallResponse::Granted(Granted { acquire_id, fencing_token, names }))
         }
@@ -341,7 +341,7 @@ pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireStatus) -> 
             }
             EndReason::SessionClosed | EndReason::SessionExpired => Err(Rejection::SessionExpired.into()),
         },
-        AcquireStatus::Queued => Err(error_for_reply(Reply::Acquire(answer))),
+        AcquireStatus::Queued => Err(error_for_reply(Reply::Acquire(response))),
     }
 }
 

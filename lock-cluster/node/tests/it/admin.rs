@@ -96,6 +96,6 @@ async fn the_admin_client_sees_every_member() {
 
     assert_eq!(status.members.len(), 3);
     assert!(status.members.iter().all(|member| member.voter));
-    assert!(admin.lock("free").await.expect("an answer").is_none());
-    assert!(admin.locks("", 10).await.expect("an answer").locks.is_empty());
+    assert!(admin.lock("free").await.expect("a response").is_none());
+    assert!(admin.locks("", 10).await.expect("a response").locks.is_empty());
 }

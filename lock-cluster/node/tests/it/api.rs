@@ -111,7 +111,7 @@ impl Api {
                 }
             }
 
-            assert!(started.elapsed() < DEADLINE, "no node answers {method} {path}");
+            assert!(started.elapsed() < DEADLINE, "no node responds to {method} {path}");
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }

@@ -143,7 +143,7 @@ impl Cluster {
             service.propose(Batching::AtOnce, Command::Release { session_id, acquire_id: AcquireId::new(id) })
         };
         for result in join_all(ids.map(release)).await {
-            result.expect("an answer");
+            result.expect("a response");
         }
     }
 
@@ -151,14 +151,14 @@ impl Cluster {
     pub(crate) async fn arm(&self, at: usize, point: &str, effect: Value) {
         let url = format!("{}/v1/faults/{point}", self.url(at));
         let reply = self.api.send_once(Method::PUT, &url, Some(&effect)).await;
-        reply.expect("the node answers").expect(200);
+        reply.expect("the node responds").expect(200);
     }
 
     /// Removes the fault that [`Self::arm`] injected.
     pub(crate) async fn disarm(&self, at: usize, point: &str) {
         let url = format!("{}/v1/faults/{point}", self.url(at));
         let reply = self.api.send_once(Method::DELETE, &url, None).await;
-        reply.expect("the node answers").expect(204);
+        reply.expect("the node responds").expect(204);
     }
 
     /// Returns the leader's counts of sessions, locks and waiters.

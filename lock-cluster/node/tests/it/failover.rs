@@ -121,7 +121,7 @@ async fn a_follower_that_is_left_alone_names_no_leader() {
 
     let get_from_survivor = async |cluster: &Cluster, path: &str| {
         let url = format!("{}{path}", cluster.url(survivor));
-        cluster.api.send_once(Method::GET, &url, None).await.expect("an answer")
+        cluster.api.send_once(Method::GET, &url, None).await.expect("a response")
     };
     eventually(DEADLINE, "the follower to report no leader", async || {
         (get_from_survivor(&cluster, "/v1/locks/gate").await.status == 503).then_some(())
@@ -152,11 +152,11 @@ async fn a_lone_node_never_reports_quorum_loss() {
     let wait_ms = if testkit::is_thorough() { 5_000 } else { 3_000 };
     let body = Session::acquire_body(1, &["gate"], wait_ms);
     let request = cluster.api.send_once(Method::POST, &acquire_url, Some(&body));
-    request.await.expect("an answer").expect_problem(503, "lock-wait-timeout");
+    request.await.expect("a response").expect_problem(503, "lock-wait-timeout");
 
     let ready_url = format!("{url}/readyz");
     let request = cluster.api.send_once(Method::GET, &ready_url, None);
-    request.await.expect("an answer").expect(200);
+    request.await.expect("a response").expect(200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -120,7 +120,7 @@ async fn a_client_that_hangs_up_while_waiting_leaves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_same_acquire_id_is_answered_alike_by_every_node() {
+async fn the_same_acquire_id_gets_the_same_response_from_every_node() {
     let cluster = Cluster::start_steady(3).await;
     let session = cluster.session().await;
     let token = session.expect_grant(1, &["gate"], 0).await;

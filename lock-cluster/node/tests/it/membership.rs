@@ -218,7 +218,7 @@ async fn a_member_with_a_mistyped_address_is_not_added() {
 
 /// Single-threaded, because tokio can pause its clock only on that runtime.
 #[tokio::test]
-async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {
+async fn only_a_learner_that_responds_is_promoted_and_the_last_voter_stays() {
     let mut cluster = Cluster::start_with_guests(1, 1).await;
     cluster.allow_growth().await;
     let unknown = cluster.admin().promote_member(9).await;
@@ -227,7 +227,7 @@ async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {
     // Add a learner, and stop it once it has responded to the leader.
     cluster.join(1, JoinAs::Learner).await;
     let leader = cluster.node(0).service().clone();
-    eventually(DEADLINE, "the learner to answer the leader", async || {
+    eventually(DEADLINE, "the learner to respond to the leader", async || {
         let status = leader.status();
         let learner = status.replication.iter().find(|member| member.id == 2)?;
         let all_disks_recorded = status.members.iter().all(|member| member.disk_recorded);

@@ -74,9 +74,9 @@ impl RawPipe {
     /// Sends a call, and waits for its result. No other response may arrive first.
     async fn round_trip(&mut self, call: Call) -> CallResult {
         self.call(1, call).await;
-        let Response { id, result: answer } = self.next().await.expect("an answer");
+        let Response { id, result } = self.next().await.expect("a response");
         assert_eq!(id, 1);
-        answer
+        result
     }
 }
 
@@ -192,7 +192,7 @@ fn script(session_id: SessionId) -> Vec<(Call, u16)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pipe_and_http_answer_the_same_calls_alike() {
+async fn a_pipe_and_http_respond_to_the_same_calls_alike() {
     let cluster = Cluster::start_steady(3).await;
     let holder = cluster.session().await;
     holder.expect_grant(1, &["taken"], 0).await;
@@ -234,12 +234,12 @@ async fn responses_can_arrive_out_of_order_and_closing_a_pipe_abandons_its_waits
 
     // An acquire of a free lock overtakes the two that wait.
     pipe.call(4, acquire(id_of(&session), 4, &["free"], 0)).await;
-    let response = pipe.next().await.expect("an answer");
+    let response = pipe.next().await.expect("a response");
     assert_eq!(response.id, 4, "{response:?}");
     assert!(response.result.is_ok(), "{response:?}");
 
     session.release(1).await.expect(204);
-    let response = pipe.next().await.expect("an answer");
+    let response = pipe.next().await.expect("a response");
     let Ok(CallResponse::Granted(granted)) = response.result else { panic!("{response:?}") };
     assert_eq!(response.id, 2);
 
@@ -318,7 +318,7 @@ async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
 
     let excess_acquire = acquire(id_of(&holder), 2, &["another"], 0);
     pipe.call(0, excess_acquire.clone()).await;
-    let response = pipe.next().await.expect("an answer");
+    let response = pipe.next().await.expect("a response");
     let problem = response.result.expect_err("a refusal");
     assert_eq!(response.id, 0);
     assert_eq!(problem.reason, Reason::Overloaded);
@@ -327,7 +327,7 @@ async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
     // its sessions.
     let keep_alive = Call::KeepAlive(id_of(&holder), KeepAlive::default());
     pipe.call(0, keep_alive).await;
-    let response = pipe.next().await.expect("an answer");
+    let response = pipe.next().await.expect("a response");
     assert!(response.result.is_ok(), "{response:?}");
     let all_are_waiting =
         || async { (cluster.counts().await.waiters == ACQUIRES_MAX as usize).then_some(()) };
@@ -336,12 +336,12 @@ async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
     // Expect two responses: one to the release, and one to the acquire that it cancels.
     pipe.call(0, Call::Release(first_session.expect("a session"), AcquireId::new(0))).await;
     for _ in 0..2 {
-        pipe.next().await.expect("an answer");
+        pipe.next().await.expect("a response");
     }
 
     // Now there is room for one more acquire.
     pipe.call(0, excess_acquire).await;
-    let response = pipe.next().await.expect("an answer");
+    let response = pipe.next().await.expect("a response");
     assert!(response.result.is_ok(), "{response:?}");
 }
 
@@ -387,7 +387,7 @@ async fn a_node_that_stops_tells_its_pipes_and_does_not_wait_for_them() {
     assert!(metrics.contains("lock_pipes{"), "{metrics}");
 
     timeout(BEFORE_EXPIRY, cluster.stop(0)).await.expect("the node stops in time");
-    let response = waiting_pipe.next().await.expect("an answer");
+    let response = waiting_pipe.next().await.expect("a response");
     assert_eq!(response.result.expect_err("no grant").reason, Reason::ShuttingDown);
     assert!(waiting_pipe.next().await.is_none());
     assert!(idle_pipe.next().await.is_none());

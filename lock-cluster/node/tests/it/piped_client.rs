@@ -185,7 +185,7 @@ async fn a_server_without_pipes_is_reported_by_its_url() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_a_batching_delay_a_release_waits_and_is_answered_only_when_the_lock_is_free() {
+async fn with_a_batching_delay_a_release_waits_and_gets_its_response_only_when_the_lock_is_free() {
     /// How long the leader holds back a release, to batch it with other commands.
     const RELEASE_DELAY: Duration = Duration::from_millis(20);
     let cluster = Cluster::start(3).await;

@@ -110,7 +110,7 @@ async fn a_session_has_a_bounded_number_of_unacknowledged_attempts() {
 
 /// A session id is a secret: any client that knows it can release the session's locks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_answer_to_another_client_contains_a_session_id() {
+async fn no_response_to_another_client_contains_a_session_id() {
     let cluster = Cluster::start(1).await;
     let holder = cluster.session().await;
     let waiter = cluster.session().await;

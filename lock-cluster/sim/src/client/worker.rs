@@ -151,7 +151,7 @@ impl AttemptRunner<'_> {
         if !self.session.is_relied_on() {
             self.session.mark_lost();
         }
-        self.record(Observation::Answered(self.attempt(), verdict));
+        self.record(Observation::Responded(self.attempt(), verdict));
         self.session.with_rules(|rules| {
             if !rules.has_finished(self.id) {
                 rules.acquired(self.id, outcome.response, outcome.in_doubt);
@@ -193,7 +193,7 @@ impl AttemptRunner<'_> {
 fn classify(response: &CallResult) -> Option<Verdict> {
     Some(match response {
         Ok(CallResponse::Granted(granted)) => Verdict::Granted(granted.fencing_token.get()),
-        Ok(other) => panic!("an acquire was answered with {other:?}"),
+        Ok(other) => panic!("an acquire got the response {other:?}"),
         Err(problem) => match problem.reason {
             Reason::LockHeld => Verdict::Held,
             Reason::LockWaitTimeout => Verdict::TimedOut,

@@ -166,7 +166,7 @@ impl RaftNetworkV2<C> for Link {
         if network.is_forgotten(connection.flow) || !network.fits(*path, || encoded_len(&rpc)) {
             // The request is dropped silently, so the sender only sees a timeout.
             SimRt::sleep(SINGLE_REQUEST_DEADLINE).await;
-            return Err(unreachable("no answer"));
+            return Err(unreachable("no response"));
         }
 
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
@@ -234,7 +234,7 @@ impl RaftNetworkV2<C> for Link {
             // The network silently drops a message above its size limit.
             if !fits {
                 SimRt::sleep(SNAPSHOT_DEADLINE).await;
-                return Err(unreachable("no answer"));
+                return Err(unreachable("no response"));
             }
             self.call("snapshot", SNAPSHOT_DEADLINE, serve).await
         });

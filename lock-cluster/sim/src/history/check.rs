@@ -70,7 +70,7 @@ impl Checker {
     fn observe(&mut self, observation: &Observation) -> Result<(), String> {
         match observation {
             Observation::Acquires(attempt, names) => self.begin_attempt(*attempt, names),
-            Observation::Answered(attempt, verdict) => self.check_response(*attempt, *verdict)?,
+            Observation::Responded(attempt, verdict) => self.check_response(*attempt, *verdict)?,
             Observation::Releases(attempt) => {
                 let state = self.attempt(*attempt);
                 state.release_started = true;
@@ -144,7 +144,7 @@ impl Checker {
             (Some(Verdict::Granted(token)), Verdict::Over)
                 if release_started || self.broken.contains(&token) => {}
             (Some(previous), _) => {
-                return Err(format!("{attempt} was answered {previous:?}, then {verdict:?}"));
+                return Err(format!("{attempt} got the response {previous:?}, then {verdict:?}"));
             }
         }
 

@@ -64,7 +64,7 @@ pub(crate) enum Observation {
     /// A client sends the first request of an attempt.
     Acquires(Attempt, LockNames),
     /// A client receives a response to an attempt. Retries can produce any number of these.
-    Answered(Attempt, Verdict),
+    Responded(Attempt, Verdict),
     /// A client begins to release an attempt, and no longer relies on its locks.
     Releases(Attempt),
     /// The cluster has confirmed the release.

@@ -62,7 +62,7 @@ impl Operation {
 #[derive(Default)]
 struct Timeline {
     acquire_sent: usize,
-    answered: Option<(usize, Verdict)>,
+    responded: Option<(usize, Verdict)>,
     release_sent: Option<usize>,
     release_confirmed: Option<usize>,
     /// Whether the cluster rejected the release, because the attempt never held its locks.
@@ -105,7 +105,7 @@ pub(super) fn operations(history: &[(u64, Observation)], name: &LockName) -> Vec
     let mut operations = lock.breaks.clone();
     let mut holders_by_token = BTreeMap::new();
     for (attempt, timeline) in &lock.attempts {
-        if let Some((_, Verdict::Granted(token))) = timeline.answered {
+        if let Some((_, Verdict::Granted(token))) = timeline.responded {
             holders_by_token.insert(token, *attempt);
         }
         operations.extend(lock.attempt_operations(*attempt, timeline));
@@ -130,9 +130,9 @@ impl LockHistory {
                 self.has_multi_lock_attempt |= names.iter().count() > 1;
                 self.attempts.insert(*attempt, Timeline { acquire_sent: position, ..Timeline::default() });
             }
-            Observation::Answered(attempt, verdict) => {
+            Observation::Responded(attempt, verdict) => {
                 if let Some(timeline) = self.attempts.get_mut(attempt) {
-                    timeline.answered.get_or_insert((position, *verdict));
+                    timeline.responded.get_or_insert((position, *verdict));
                 }
             }
             Observation::Releases(attempt) => {
@@ -191,15 +191,15 @@ impl LockHistory {
     /// Returns the operations of one attempt: at most its acquire and its end.
     fn attempt_operations(&self, attempt: Attempt, timeline: &Timeline) -> Vec<Operation> {
         let called = timeline.acquire_sent;
-        match timeline.answered {
-            Some((answered, Verdict::Granted(token))) => {
+        match timeline.responded {
+            Some((responded, Verdict::Granted(token))) => {
                 let mut operations =
-                    vec![Operation::known(called, answered, Outcome::Acquired(attempt, token))];
+                    vec![Operation::known(called, responded, Outcome::Acquired(attempt, token))];
                 operations.extend(self.end_of_grant(attempt, token, timeline));
                 operations
             }
-            Some((answered, Verdict::Held)) if !self.has_multi_lock_attempt => {
-                vec![Operation::known(called, answered, Outcome::FoundHeld)]
+            Some((responded, Verdict::Held)) if !self.has_multi_lock_attempt => {
+                vec![Operation::known(called, responded, Outcome::FoundHeld)]
             }
             // The attempt never held the lock, and tells us nothing about when another did.
             Some((_, Verdict::Held | Verdict::TimedOut)) => Vec::new(),

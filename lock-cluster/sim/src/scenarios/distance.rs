@@ -109,7 +109,7 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
 
 /// Kills both followers before they respond to a new leader. Returns how long it keeps reporting itself as
 /// the leader, and thus as ready; `None` if it still does after 15 seconds.
-pub fn unanswered_leader(seed: u64) -> Option<Duration> {
+pub fn leader_without_responses(seed: u64) -> Option<Duration> {
     // With a round trip of many poll intervals, the new leader is noticed before any follower responds.
     let round_trips = NODE_PAIRS.map(|pair| (pair, 10 * POLL_INTERVAL)).into();
     SimRt::with_seed(seed).block_on(async {

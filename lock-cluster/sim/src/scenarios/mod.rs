@@ -12,7 +12,7 @@ use lock_core::TtlMs;
 use openraft::AsyncRuntime;
 
 pub use batching::{hand_overs, keep_alives};
-pub use distance::{Distance, Loss, distance, surviving_sessions, unanswered_leader};
+pub use distance::{Distance, Loss, distance, leader_without_responses, surviving_sessions};
 pub use elections::{Elections, elections};
 pub use stop::{Mishap, Stop, stop_leader};
 

@@ -85,7 +85,7 @@ fn a_leader_that_sends_but_receives_nothing_is_replaced() {
 /// quorum.
 #[test]
 #[ignore = "slow"]
-fn a_leader_whose_answers_are_all_too_late_is_replaced() {
+fn a_leader_whose_responses_are_all_too_late_is_replaced() {
     assert_fails_over(NEAR, FAST_DISKS, Loss::Far(Duration::from_millis(1_020)), 6_000);
 }
 

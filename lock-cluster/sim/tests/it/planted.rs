@@ -47,13 +47,13 @@ fn a_grant_without_a_durable_majority_is_not_linearizable() {
 
 #[test]
 #[ignore = "slow"]
-fn a_snapshot_without_the_remembered_answers_is_found_in_the_replicas() {
+fn a_snapshot_without_the_remembered_responses_is_found_in_the_replicas() {
     assert_found(Plant::ForgetAnswersInSnapshots, "agreement", 60);
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_snapshot_without_the_remembered_answers_is_found_by_the_clients() {
+fn a_snapshot_without_the_remembered_responses_is_found_by_the_clients() {
     assert_found(Plant::ForgetAnswersInSnapshots, "history", 60);
 }
 

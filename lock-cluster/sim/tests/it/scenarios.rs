@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use lock_sim::scenarios::{
-    Loss, Mishap, distance, elections, hand_overs, keep_alives, stop_leader, unanswered_leader,
+    Loss, Mishap, distance, elections, hand_overs, keep_alives, leader_without_responses, stop_leader,
 };
 
 /// The session TTL in the `elections` scenario.
@@ -69,15 +69,15 @@ fn a_leader_that_stops_hands_over_also_if_any_follower_has_just_failed() {
 }
 
 #[test]
-fn a_leader_whose_followers_do_not_answer_stops_after_a_second() {
+fn a_leader_whose_followers_do_not_respond_stops_after_a_second() {
     let stop = stop_leader(1, 3, Mishap::PauseAll);
     assert!(!stop.has_successor, "{stop:?}");
     assert!(stop.took < Duration::from_millis(1010), "{stop:?}");
 }
 
 #[test]
-fn a_new_leader_that_is_never_answered_is_soon_not_ready() {
-    let ready_for = unanswered_leader(1);
+fn a_new_leader_that_never_gets_a_response_is_soon_not_ready() {
+    let ready_for = leader_without_responses(1);
     assert!(ready_for.is_some_and(|time| time <= Duration::from_millis(2_200)), "{ready_for:?}");
 }
 

@@ -48,7 +48,7 @@ pub(super) enum GatewayError {
     #[error("{0}")]
     Rejected(String),
     /// No definite response. The gateway may have executed the call.
-    #[error("no answer")]
+    #[error("no response")]
     Unknown,
 }
 

@@ -24,7 +24,7 @@ testkit::for_each_engine! {
         let replies = join_all((0..10).map(|_| fixture.refund("p-1", "r-1", 200).reply_retrying())).await;
         for reply in &replies {
             assert!(reply.is_success(), "{reply:?}");
-            assert_eq!(reply.body, replies[0].body, "all get the same answer");
+            assert_eq!(reply.body, replies[0].body, "all get the same response");
         }
         assert_eq!(replies[0].body["refundable_minor"], 300);
 
@@ -160,8 +160,8 @@ testkit::for_each_engine! {
         fixture.authorize_and_capture("p-1").await;
 
         // The gateway fails, so the first refund stays pending.
-        let unanswered = fixture.refund("p-1", "r-1", 200).header("fault", "gateway.before-charge=error=503");
-        assert_eq!(unanswered.reply().await.outcome(), (503, "payment-unknown"));
+        let pending = fixture.refund("p-1", "r-1", 200).header("fault", "gateway.before-charge=error=503");
+        assert_eq!(pending.reply().await.outcome(), (503, "payment-unknown"));
 
         // The remainder is unknown while the first refund is pending.
         let too_early = refund_remainder("r-2").reply().await;

@@ -119,13 +119,13 @@ impl Fixture {
     /// Injects a fault into all gateway requests that reach `point`.
     pub(crate) async fn inject_gateway_fault(&self, point: &str, effect: &str) {
         let url = format!("{}/v1/faults/{point}", self.gateway_url);
-        let response = self.http.put(url).json(&json!({"effect": effect})).send().await.expect("an answer");
+        let response = self.http.put(url).json(&json!({"effect": effect})).send().await.expect("a response");
         assert!(response.status().is_success(), "{response:?}");
     }
 
     pub(crate) async fn clear_gateway_fault(&self, point: &str) {
         let url = format!("{}/v1/faults/{point}", self.gateway_url);
-        let response = self.http.delete(url).send().await.expect("an answer");
+        let response = self.http.delete(url).send().await.expect("a response");
         assert!(response.status().is_success(), "{response:?}");
     }
 
@@ -133,7 +133,7 @@ impl Fixture {
     pub(crate) async fn fail_gateway_for(&self, payment: &str) {
         let url = format!("{}/v1/faults/gateway.before-charge", self.gateway_url);
         let rule = json!({"effect": "error=503", "scope": payment});
-        let response = self.http.put(url).json(&rule).send().await.expect("an answer");
+        let response = self.http.put(url).json(&rule).send().await.expect("a response");
         assert!(response.status().is_success(), "{response:?}");
     }
 }

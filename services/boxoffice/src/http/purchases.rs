@@ -12,7 +12,7 @@ use axum::routing::MethodRouter;
 use service_kit::{Outgoing, Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, LOCK_STRATEGY};
-use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
+use ticketing_types::purchase_api::{PurchaseHeaders, PurchaseResponses};
 use ticketing_types::{Cart, IdempotencyKey, PurchaseId};
 
 use super::ignored::{Ignored, Parsed};
@@ -38,7 +38,7 @@ const RESPONSE_LEN_MAX: usize = 1024 * 1024;
     request_body(content = BuyTickets, example = json!({
         "buyer": "alice", "items": [{"event_id": "example-gala", "quantity": 1}], "card": "card_ok"
     })),
-    params(PurchaseHeaders), responses(PurchaseAnswers)
+    params(PurchaseHeaders), responses(PurchaseResponses)
 )]
 pub(super) async fn buy(
     State(state): State<AppState>,

@@ -344,7 +344,7 @@ async fn the_instance_with_fewer_open_requests_gets_the_next() {
     assert!(a_count.abs_diff(b_count) < 20, "{a_count} and {b_count}");
 }
 
-/// Sends requests to two instances, and returns how many each received. The instances answer when all
+/// Sends requests to two instances, and returns how many each received. The instances respond when all
 /// requests have arrived, so a queue in the box office would block them forever.
 async fn send_concurrently(requests: usize) -> (usize, usize) {
     let barrier = Arc::new(Barrier::new(requests));
@@ -413,7 +413,7 @@ async fn a_fault_is_armed_on_every_instance_of_its_service() {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
+async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_response() {
     let never_responds = axum::routing::put(std::future::pending::<()>).delete(async || ());
     let instance = Stub::start(Router::new().route("/v1/faults/{*point}", never_responds));
     let office = BoxOffice::start(Config { inventory_urls: vec![instance.url()], ..config() }).await;
@@ -468,7 +468,7 @@ async fn waiting_purchases_leave_room_for_other_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_box_office_repeats_the_answer_of_a_full_queue() {
+async fn the_box_office_repeats_the_response_of_a_full_queue() {
     let queue_full = Problem::busy("overloaded", Duration::from_secs(7)).with("queue_full", true);
     let checkout = rejecting_checkout(queue_full);
     let office = BoxOffice::start(Config { checkout_urls: vec![checkout.url()], ..config() }).await;

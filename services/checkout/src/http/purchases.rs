@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use ticketing_types::checkout::{BuyTickets, PurchaseList, PurchaseStatus, PurchaseView};
 use ticketing_types::header::{FAULT, IGNORED_INPUT};
-use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
+use ticketing_types::purchase_api::{PurchaseHeaders, PurchaseResponses};
 use ticketing_types::{Buyer, CallContext, IdempotencyKey, PurchaseId};
 use tracing::Span;
 
@@ -27,7 +27,7 @@ const LIST_LIMIT_DEFAULT: u32 = 20;
 /// Buys the whole cart or nothing. Requests with the same buyer and idempotency key are the same purchase.
 #[utoipa::path(
     post, path = "/v1/purchases", tag = "checkout", request_body = BuyTickets,
-    params(PurchaseHeaders), responses(PurchaseAnswers)
+    params(PurchaseHeaders), responses(PurchaseResponses)
 )]
 pub(super) async fn buy(
     State(checkout): State<Checkout>,

@@ -165,7 +165,7 @@ async fn renewing_claims_does_not_wait_for_a_purchase_that_is_being_saved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_driver_that_gives_up_retries_until_the_database_answers() {
+async fn a_driver_that_gives_up_retries_until_the_database_responds() {
     let Some(db) = testkit::postgres().await else { return };
     let store = open(&db).await;
     let pending = purchase("ann", "k", Strategy::Raft);

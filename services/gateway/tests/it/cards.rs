@@ -83,10 +83,10 @@ testkit::for_each_engine! {
         gateway.stop().await;
     }
 
-    async fn card_slow_has_charged_before_it_answers_and_a_retry_does_not_wait(db: TestDb) {
+    async fn card_slow_has_charged_before_it_responds_and_a_retry_does_not_wait(db: TestDb) {
         // The delay is so long that the first response never arrives during this test.
         let gateway = Gateway::start_with_delay(&db, Duration::from_secs(3600)).await;
-        let retry = testkit::eventually(DEADLINE, "the charge, and the answer to a retry", async || {
+        let retry = testkit::eventually(DEADLINE, "the charge, and the response to a retry", async || {
             // Retry only once the first request is in the ledger.
             gateway.totals("p-1").await?;
             Some(gateway.authorize("k-1", "p-1", "card_slow").await)

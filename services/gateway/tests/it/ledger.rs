@@ -152,7 +152,7 @@ testkit::for_each_engine! {
                 .send()
         };
 
-        let response = send_with_fault("gateway.before-charge=error=503").await.expect("an answer");
+        let response = send_with_fault("gateway.before-charge=error=503").await.expect("a response");
         assert_eq!(response.status(), 503);
         assert_eq!(gateway.totals("p-1").await, None);
 

@@ -286,7 +286,7 @@ testkit::for_each_engine! {
         });
         let release_task = place.await.expect("a commit");
 
-        let is_released = release_task.await.expect("no panic").expect("an answer");
+        let is_released = release_task.await.expect("no panic").expect("a response");
         assert!(is_released);
         fixture.store.db.close().await;
     }

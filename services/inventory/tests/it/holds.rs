@@ -224,7 +224,7 @@ testkit::for_each_engine! {
         shop.close().await;
     }
 
-    async fn a_fault_in_the_section_leaves_nothing_and_one_after_it_loses_only_the_answer(db: TestDb) {
+    async fn a_fault_in_the_section_leaves_nothing_and_one_after_it_loses_only_the_response(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         shop.create_event("e", 5).await;
         let order = cart("ann", &[("e", 1)]);
@@ -249,7 +249,7 @@ testkit::for_each_engine! {
             .header("fault", "inventory.after-confirm=drop-reply")
             .send()
             .await;
-        assert!(lost.is_err(), "the answer was lost");
+        assert!(lost.is_err(), "the response was lost");
         assert_eq!(shop.stock("e").await.sold, 1);
         assert_eq!(shop.confirm(0, "h1").await.is(200).body["tickets"].as_array().map(Vec::len), Some(1));
         shop.close().await;

@@ -23,7 +23,7 @@ const HOLD_END_TIMEOUT: Duration = Duration::from_secs(50);
 async fn raise_tokens(cluster: &LockCluster) {
     let session_url = format!("{}/v1/sessions/{}", cluster.url(0), uuid::Uuid::new_v4());
     let body = json!({ "ttl_ms": 500, "token_floor": 1_000_000 });
-    let response = http_client().put(session_url).json(&body).send().await.expect("an answer");
+    let response = http_client().put(session_url).json(&body).send().await.expect("a response");
     assert_eq!(response.status(), 201);
 }
 

@@ -165,7 +165,7 @@ impl Shop {
 
     /// Scrapes the instance at `url`, and returns the value of the first line that matches.
     pub(crate) async fn metric<T: FromStr>(&self, url: &str, is_match: impl Fn(&str) -> bool) -> Option<T> {
-        let response = self.client.get(format!("{url}/metrics")).send().await.expect("an answer");
+        let response = self.client.get(format!("{url}/metrics")).send().await.expect("a response");
         let metrics = response.text().await.expect("a text");
         let line = metrics.lines().find(|&line| is_match(line))?;
         let (_name, value) = line.rsplit_once(' ')?;

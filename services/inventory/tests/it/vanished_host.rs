@@ -64,7 +64,7 @@ async fn relay(mut client: TcpStream, mut server: TcpStream, trigger: &str) -> i
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn row_and_advisory_answer_503_if_the_host_vanishes_at_the_lock_the_read_or_the_write() {
+async fn row_and_advisory_respond_with_503_if_the_host_vanishes_at_the_lock_the_read_or_the_write() {
     // Fragments of the SQL for the lock, the read and the write.
     let triggers = ["lock_timeout", "held_or_owned", "update event set available"];
     let cases =

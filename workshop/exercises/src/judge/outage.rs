@@ -112,7 +112,7 @@ impl Outage {
         }
     }
 
-    /// Answers the calls of a copy until it ends. Returns the first wrong outcome.
+    /// Responds to the calls of a copy until it ends. Returns the first wrong outcome.
     async fn serve(&mut self, copy: &mut RunningCopy) -> Result<Option<(Interleaving, Violation)>, RunError> {
         let who = copy.who;
         let started = Instant::now();

@@ -107,7 +107,7 @@ impl Server {
     }
 }
 
-/// Answers at once. A sleep is not a call, so the search does not see it.
+/// Responds at once. A sleep is not a call, so the search does not see it.
 async fn handle_sleep(State(shared): State<Arc<Shared>>, Path(ms): Path<u64>) -> impl IntoResponse {
     let elapsed_ms = shared.sleeps.lock().expect("no holder panics").add_sleep(ms);
     ([("elapsed-ms", elapsed_ms.to_string())], Json(json!({"ok": true})))

@@ -164,7 +164,7 @@ impl RunningCopy {
         })
     }
 
-    /// Waits for the copy's next call or exit. Returns the same call until it is answered.
+    /// Waits for the copy's next call or exit. Returns the same call until it gets a response.
     pub(crate) async fn next(&mut self) -> Result<Next, RunError> {
         let next = self.receive().await?;
         Ok(self.renaming.apply(next))
@@ -194,7 +194,7 @@ impl RunningCopy {
     /// Replies to the pending call. Panics if there is none.
     pub(crate) fn send_reply(&mut self, reply: Reply) -> Result<(), RunError> {
         let (Some(Next::Call(call)), Some(reply_to)) = (self.next.take(), self.reply_to.take()) else {
-            unreachable!("only a call is answered")
+            unreachable!("only a call gets a response")
         };
 
         let has_second_call = !self.server.calls.is_empty();

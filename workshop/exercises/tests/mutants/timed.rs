@@ -46,9 +46,9 @@ fn main() {
         // Retries a charge. After giving up, it charges with a new key, records the payment anyway, or stops.
         ["charges", on_give_up, ref backoff @ ..] => {
             shop::lock(&purchase);
-            let answered = retry(|| shop::charge(Some(&purchase)), backoff)
+            let has_response = retry(|| shop::charge(Some(&purchase)), backoff)
                 || (on_give_up == "charges" && shop::charge(Some("another key")));
-            if answered || on_give_up == "continues" {
+            if has_response || on_give_up == "continues" {
                 shop::record_payment();
             }
             shop::unlock(&purchase);

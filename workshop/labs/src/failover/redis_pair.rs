@@ -44,7 +44,7 @@ pub(super) struct Setup<'a> {
 }
 
 impl Setup<'_> {
-    /// Returns the address for the shop. After a failover, the replica answers there.
+    /// Returns the address for the shop. After a failover, the replica responds there.
     pub(super) fn primary_url(&self) -> anyhow::Result<String> {
         self.url(PRIMARY)
     }
@@ -191,7 +191,7 @@ impl Server {
             }
             _ = wait_until(async || Ok(connect().await.is_ok())) => {}
         }
-        Ok(Self { process, connection: connect().await.context("redis-server does not answer")? })
+        Ok(Self { process, connection: connect().await.context("redis-server does not respond")? })
     }
 
     /// Runs a Redis command, given as its name and arguments.

@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_buyer_without_an_answer_may_have_a_ticket() {
+    fn a_buyer_without_a_response_may_have_a_ticket() {
         let timeout = CallError::Unknown { peer: "inventory", reason: "timeout".into(), problem: None };
         assert_eq!(count_tickets(&[Ok(1), Err(timeout)]), None);
         assert_eq!(count_tickets(&[Ok(1), Ok(1)]), Some(2));

@@ -94,7 +94,8 @@ impl SeparateShop {
         Ok(Stepper::start(&instance, Stop::KeepingLock("read"), request).await?)
     }
 
-    /// Reads a lock from the lock cluster. The read is linearizable, so a deposed leader cannot answer it.
+    /// Reads a lock from the lock cluster. The read is linearizable, so a deposed leader cannot respond to
+    /// it.
     pub(super) async fn raft_lock(&self, name: &str) -> anyhow::Result<RaftLock> {
         let lock: Value = self.box_office.get("reading a lock", &format!("/v1/locks/{name}")).await?;
         let token = lock["holder"]["fencing_token"].as_u64();

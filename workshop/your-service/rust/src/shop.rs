@@ -96,7 +96,8 @@ impl Shop {
         }
 
         for _ in 0..ATTEMPTS_MAX {
-            // The answer always comes from the stored purchase, so each copy of a request gets the same one.
+            // The response always comes from the stored purchase, so each copy of a request gets the same
+            // one.
             if let Some(outcome) = self.save(purchase).await? {
                 return Ok(outcome);
             }

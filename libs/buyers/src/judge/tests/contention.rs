@@ -10,9 +10,9 @@ use super::*;
 /// The latency of every request in these tests.
 const LATENCY_MS: u64 = 10;
 
-fn record(plan: &Plan, buyer: u32, sent_ms: u64, answer: PurchaseResponse) -> Record {
+fn record(plan: &Plan, buyer: u32, sent_ms: u64, response: PurchaseResponse) -> Record {
     let sent = Duration::from_millis(sent_ms);
-    Record::new(&plan.burst_order(buyer), 0, sent, Duration::from_millis(LATENCY_MS), answer)
+    Record::new(&plan.burst_order(buyer), 0, sent, Duration::from_millis(LATENCY_MS), response)
 }
 
 /// How the buyers of one event arrive.
@@ -39,7 +39,7 @@ fn records_of_event(plan: &Plan, event: u32, pattern: Pattern, rng: &mut StdRng)
         PairAfterTheLastSeat => capacity + 1,
     };
     for buyer in 0..capacity + 2 {
-        let answer = match pattern {
+        let response = match pattern {
             _ if buyer < capacity => PurchaseResponse::parse(201, false, None, b"{}"),
             RivalGets503 if buyer == overlapping_buyer => PurchaseResponse::parse(503, false, Some(1), b"{}"),
             RivalIsASecondClick if buyer == overlapping_buyer => {
@@ -51,7 +51,7 @@ fn records_of_event(plan: &Plan, event: u32, pattern: Pattern, rng: &mut StdRng)
         if buyer == overlapping_buyer {
             sent_ms -= rng.random_range(1..=LATENCY_MS);
         }
-        records.push(record(plan, buyer * events + event, sent_ms, answer));
+        records.push(record(plan, buyer * events + event, sent_ms, response));
     }
     records
 }
@@ -59,13 +59,13 @@ fn records_of_event(plan: &Plan, event: u32, pattern: Pattern, rng: &mut StdRng)
 #[test]
 fn a_double_click_counts_only_if_its_clicks_overlap_and_one_gets_a_ticket() {
     let plan = Plan::new(RunId::named("a"), Strategy::Raft);
-    let answer = |status, slug| {
+    let response = |status, slug| {
         PurchaseResponse::parse(status, false, None, format!(r#"{{"type": "{slug}"}}"#).as_bytes())
     };
-    let sale = answer(201, "");
-    let sold_out = answer(409, "sold-out");
-    let in_progress = answer(409, "purchase-in-progress");
-    let busy = answer(503, "busy");
+    let sale = response(201, "");
+    let sold_out = response(409, "sold-out");
+    let in_progress = response(409, "purchase-in-progress");
+    let busy = response(503, "busy");
     let replay = PurchaseResponse { replayed: true, ..sale.clone() };
 
     // Buyer 0 sends the first request at 0 ms.
@@ -133,8 +133,8 @@ fn carts_compete_only_if_they_fit_separately_but_not_together() {
     for (quantities, expected) in [([3, 3], 1), ([5, 1], 1), ([3, 2], 0), ([1, 6], 0)] {
         let records = (0..).zip(quantities).map(|(buyer, quantity)| {
             let line = Line { event_id: plan.event_id(0), quantity: Quantity::try_from(quantity).unwrap() };
-            let answer = if buyer == 0 { answer(201, None) } else { answer(409, Some("sold-out")) };
-            Record { items: [line].into(), ..record(&plan, buyer, buyer.into(), answer) }
+            let response = if buyer == 0 { response(201, None) } else { response(409, Some("sold-out")) };
+            Record { items: [line].into(), ..record(&plan, buyer, buyer.into(), response) }
         });
         assert_eq!(contention(&plan, records.collect()).last_seats, expected, "{quantities:?}");
     }
@@ -144,7 +144,7 @@ fn carts_compete_only_if_they_fit_separately_but_not_together() {
 fn a_purchase_does_not_compete_with_its_own_repeat() {
     let plan = Plan { capacity: 1, ..Plan::new(RunId::named("a"), Strategy::Raft) };
     for (second_id, expected) in [("p-1", 0), ("p-2", 1)] {
-        let sale = |id| PurchaseResponse { purchase_id: PurchaseId::parse(id).ok(), ..answer(201, None) };
+        let sale = |id| PurchaseResponse { purchase_id: PurchaseId::parse(id).ok(), ..response(201, None) };
         let records = vec![record(&plan, 0, 0, sale("p-1")), record(&plan, 0, 1, sale(second_id))];
         assert_eq!(contention(&plan, records).last_seats, expected);
     }
@@ -175,8 +175,8 @@ fn buyers_compete_only_for_a_seat_that_is_free_and_that_one_of_them_gets() {
     ];
     for (buyers, returned, expected) in cases {
         let records = (0..).zip(buyers).map(|(buyer, &(sent_ms, has_seat))| {
-            let answer = if has_seat { answer(201, None) } else { answer(409, Some("sold-out")) };
-            record(&plan, buyer, sent_ms, answer)
+            let response = if has_seat { response(201, None) } else { response(409, Some("sold-out")) };
+            record(&plan, buyer, sent_ms, response)
         });
         let evidence = Evidence {
             events: new_events([AuditReport { event_id: plan.event_id(0), returned, ..audit(&plan, 0) }]),

@@ -158,7 +158,7 @@ fn the_script_is_blamed_only_if_the_responses_and_the_audit_are_known() {
         let mut evidence = script(Strategy::Raft, Vec::new());
         evidence.events = sold.and_then(|sold| new_events([audit(&evidence.plan, sold)]));
         evidence.burst.records.truncate(1);
-        evidence.burst.records[0].answer = PurchaseResponse { status, ..PurchaseResponse::default() };
+        evidence.burst.records[0].response = PurchaseResponse { status, ..PurchaseResponse::default() };
         assert_eq!(script::gaps(&evidence).join("; "), expected);
     }
 }

@@ -38,7 +38,7 @@ fn correct_sale(seed: u64) -> Sale {
     let record = |buyer| {
         let sent = Duration::from_millis(sent_ms(buyer).into());
         let latency = Duration::from_millis(LATENCY_MS.into());
-        Record::new(&evidence.plan.burst_order(buyer), 0, sent, latency, answer(201, None))
+        Record::new(&evidence.plan.burst_order(buyer), 0, sent, latency, response(201, None))
     };
     // Reversed, because the judge must not rely on the order of the records.
     evidence.burst = Burst::of((0..=last_buyer_before + buyers_after).rev().map(record).collect());
@@ -67,12 +67,12 @@ fn failover(evidence: &Evidence, timeline: &Failover) -> RoundReport {
 fn fail_requests_after_partition(records: &mut [Record], timeline: &Failover) {
     let partition_ms = timeline.cut.unwrap().at_ms;
     for record in records.iter_mut().filter(|record| record.sent_ms > partition_ms) {
-        record.answer = answer(503, None);
+        record.response = response(503, None);
     }
 }
 
 fn add_attempts_before_election(records: &mut Vec<Record>) {
-    let failed_attempt = |record| Record { sent_ms: 0.0, answer: answer(503, None), ..record };
+    let failed_attempt = |record| Record { sent_ms: 0.0, response: response(503, None), ..record };
     records.extend(records.clone().into_iter().map(failed_attempt));
 }
 

@@ -73,13 +73,17 @@ fn random_records(rng: &mut StdRng, plan: &Plan, flaw: Flaw) -> Vec<Record> {
         let position: u32 = if has_double_clicks { index % plan.clicks } else { index / plan.events };
 
         let mut response = if flaw == Flaw::NothingSold {
-            if rng.random() { answer(503, Some("lock-unavailable")) } else { answer(409, Some("sold-out")) }
+            if rng.random() {
+                response(503, Some("lock-unavailable"))
+            } else {
+                response(409, Some("sold-out"))
+            }
         } else if position == 0 {
-            answer(201, None)
+            response(201, None)
         } else if has_double_clicks {
-            answer(409, Some("purchase-in-progress"))
+            response(409, Some("purchase-in-progress"))
         } else {
-            answer(409, Some("sold-out"))
+            response(409, Some("sold-out"))
         };
         response.replayed = has_double_clicks && position > 0;
         response.charge_strategy = plan.charge_strategy;
@@ -175,8 +179,8 @@ fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
         let non_final_responses =
             [(503, "lock-unavailable"), (503, "outcome-unknown"), (409, "purchase-in-progress")];
         for record in records.iter_mut().filter(|_| !is_served) {
-            let &(status, slug) = non_final_responses.choose(rng).expect("an answer");
-            record.answer = answer(status, Some(slug));
+            let &(status, slug) = non_final_responses.choose(rng).expect("a response");
+            record.response = response(status, Some(slug));
         }
         let events = new_events(random_audits(rng, &plan, &Race::LastSeat, Flaw::None));
         let mut evidence =
@@ -225,7 +229,7 @@ fn an_oversold_seat_shows_that_a_paused_holder_wrote() {
 fn a_round_is_unknown_if_the_buyers_beyond_its_seats_were_not_served() {
     let mut evidence = correct_round(Strategy::Raft);
     for record in &mut evidence.burst.records[2..] {
-        record.answer = answer(503, Some("overloaded"));
+        record.response = response(503, Some("overloaded"));
     }
     assert_eq!(round(&evidence).verdict, Unknown);
 

@@ -23,7 +23,7 @@ fn the_verdict_on_the_lock_alone_depends_on_whether_a_holder_lost_its_lock() {
             evidence.plan.charge_strategy = Some(ChargeStrategy::RaftUnfenced);
             // A double click puts the money at risk, too.
             let mut second_click = evidence.burst.records[0].clone();
-            second_click.answer.replayed = true;
+            second_click.response.replayed = true;
             evidence.burst.add(second_click);
 
             let others = LockCounters::SERVICES.into_iter().filter(|other| *other != service);
@@ -57,7 +57,7 @@ fn unprotected_money_prevents_a_pass_only_if_a_request_was_repeated() {
     assert_eq!(round(&evidence).verdict, Pass);
 
     let mut second_click = evidence.burst.records[0].clone();
-    second_click.answer.replayed = true;
+    second_click.response.replayed = true;
     evidence.burst.add(second_click);
     assert_eq!(round(&evidence).verdict, Untested);
 }

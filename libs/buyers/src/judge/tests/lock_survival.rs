@@ -72,7 +72,7 @@ impl Case {
         let mut evidence = correct_round(Strategy::RaftUnfenced);
         evidence.plan.charge_strategy = Some(ChargeStrategy::Unique);
         for record in &mut evidence.burst.records {
-            record.answer.charge_strategy = Some(ChargeStrategy::Unique);
+            record.response.charge_strategy = Some(ChargeStrategy::Unique);
         }
         Self { rng, evidence, observed, token, grant_index }
     }
@@ -216,7 +216,7 @@ fn a_held_lock_is_untested_if_any_evidence_is_missing() {
             (|case| case.observed.has_waiter_after = false, "after the election"),
             (Case::oversell, "may have expired later"),
             (|case| case.evidence.events = None, "could not be read"),
-            (|case| case.evidence.burst.records[0].answer = answer(503, None), "holder got no ticket"),
+            (|case| case.evidence.burst.records[0].response = response(503, None), "holder got no ticket"),
             (|case| case.evidence.burst.records.truncate(2), "no rival got"),
         ],
     );

@@ -29,7 +29,7 @@ fn a_missing_audit_is_named_once_and_gives_no_counts() {
 #[test]
 fn unserved_buyers_show_in_the_reason_and_the_percentiles() {
     let mut evidence = correct_round(Strategy::None);
-    evidence.burst.records[3].answer = answer(503, Some("busy"));
+    evidence.burst.records[3].response = response(503, Some("busy"));
     assert!(reason(&evidence).contains("buyers were not served"));
 
     // Three of the four buyers were served, after 1, 2 and 3 ms.

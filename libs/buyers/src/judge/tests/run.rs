@@ -102,7 +102,7 @@ fn double_clicks_count_as_a_test_even_with_seats_for_all() {
     let mut evidence = correct_round(Strategy::Raft);
     first_audit(&mut evidence).capacity = 100;
     let mut second_click = evidence.burst.records[0].clone();
-    second_click.answer.replayed = true;
+    second_click.response.replayed = true;
     evidence.burst.add(second_click);
 
     let sale = side(vec![round(&evidence)]);

@@ -193,7 +193,7 @@ impl Gateway {
 }
 
 #[test]
-fn a_key_keeps_its_parameters_and_its_first_answer_for_a_day() {
+fn a_key_keeps_its_parameters_and_its_first_response_for_a_day() {
     use Behavior::*;
     use Reply::*;
     let done = |number: u8| Done(format!("charge-{number}"));

@@ -101,7 +101,7 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
         ("take", " and status = 'new'", "", "a double click", plain, "has the tickets"),
         ("take", lock_order, "", "opposite carts", plain, "deadlock"),
         ("take", version, "", "two seats", [Plain, Version], "outdated"),
-        ("take", free_seats, counted_seat, "a seat in the middle comes back", plain, "no answer"),
+        ("take", free_seats, counted_seat, "a seat in the middle comes back", plain, "no response"),
         ("take", "seat = $seat", "false", "two seats", plain, "free seats"),
         ("refuse", "'refused'", "'new'", "the last seat", plain, "ends with"),
         ("refuse", " and status = 'new'", "", "a double click for a seat that comes back", plain, "has the tickets"),

@@ -296,9 +296,9 @@ impl Run<'_> {
     ) -> Result<(), String> {
         let mut program = Program::new(harness.solo_session(), self.recipes, &self.world);
         program.technique = technique;
-        let is_answered = run_actions(&mut program, actions).await?;
-        if !is_answered {
-            return Err("a request that runs alone gets no answer".into());
+        let has_response = run_actions(&mut program, actions).await?;
+        if !has_response {
+            return Err("a request that runs alone gets no response".into());
         }
         Ok(())
     }
@@ -384,7 +384,7 @@ impl Run<'_> {
                 _ => false,
             };
             if order.cart_as_json() != purchase["cart"] {
-                return Err("the buyer got the answer for another cart".into());
+                return Err("the buyer got the response for another cart".into());
             } else if reported_status != status && !can_change {
                 return Err(format!("the buyer has received {reported_status}"));
             }

@@ -56,7 +56,7 @@ impl SessionServer for FakeServer {
     }
 
     async fn unlock(&self, _: &str, _: &[String]) -> ServerResult<()> {
-        if self.should_fail_unlock.load(Relaxed) { Err("no answer".to_owned()) } else { Ok(()) }
+        if self.should_fail_unlock.load(Relaxed) { Err("no response".to_owned()) } else { Ok(()) }
     }
 
     async fn end(&self, session: &str, _: &[String]) -> ServerResult<()> {

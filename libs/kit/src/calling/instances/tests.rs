@@ -131,7 +131,7 @@ async fn one_address_leads_to_all_instances_behind_it_also_while_dns_is_down() {
 }
 
 #[tokio::test]
-async fn an_instance_stays_known_while_it_answers_whatever_dns_says() {
+async fn an_instance_stays_known_while_it_responds_whatever_dns_says() {
     let [a, b, c] = ["a", "b", "c"].map(Server::demo);
     let caller = Caller::with_dns_answer(&[a.addr(), b.addr(), c.addr()]);
     caller.wait_for_statuses(&[Status::Serving; 3]).await;

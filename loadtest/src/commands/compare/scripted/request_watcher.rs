@@ -87,7 +87,7 @@ impl RequestWatcher {
     pub(super) async fn evidence(&self, plan: &Plan) -> Evidence {
         let Observations { mut burst, in_flight, purchases_elsewhere, has_fresh_keys, .. } =
             std::mem::take(&mut *self.observations());
-        in_flight.into_values().flatten().for_each(|unanswered| burst.add(unanswered));
+        in_flight.into_values().flatten().for_each(|without_response| burst.add(without_response));
 
         let mut evidence = Evidence::new(plan, Race::Scripted, burst);
         if has_fresh_keys {
@@ -147,7 +147,7 @@ impl Hook for RequestWatcher {
             items: items.into(),
             sent_ms: self.now_ms(),
             latency_ms: 0.0,
-            answer: PurchaseResponse {
+            response: PurchaseResponse {
                 charge_strategy: header_value(request, header::CHARGE_STRATEGY),
                 ..PurchaseResponse::default()
             },
@@ -161,16 +161,16 @@ impl Hook for RequestWatcher {
 
     fn after(&self, request: &Request, status: u16, headers: &HeaderMap, body: &[u8]) {
         if is_post(request, Order::PATH) {
-            let answer = if status == NO_RESPONSE {
+            let response = if status == NO_RESPONSE {
                 PurchaseResponse::default()
             } else {
                 let replayed = headers.get(header::IDEMPOTENT_REPLAYED).is_some_and(|value| value == "true");
                 PurchaseResponse::parse(status, replayed, None, body)
             };
-            for ticket in &answer.tickets {
+            for ticket in &response.tickets {
                 self.events.after_sale(ticket.event_id.clone());
             }
-            self.observations().finish(request, answer, self.now_ms());
+            self.observations().finish(request, response, self.now_ms());
         } else if status == StatusCode::CREATED
             && let Ok(CreatedEvent { id }) = serde_json::from_slice(body)
         {
@@ -186,7 +186,7 @@ impl Observations {
     }
 
     /// Gives the oldest unanswered request of this purchase its response.
-    fn finish(&mut self, purchase: &Request, mut answer: PurchaseResponse, now_ms: f64) {
+    fn finish(&mut self, purchase: &Request, mut response: PurchaseResponse, now_ms: f64) {
         let hash = self.hash_of(purchase);
         let Some(requests) = self.in_flight.get_mut(&hash) else { return };
         let Some(record) = requests.pop_front() else { return };
@@ -194,8 +194,8 @@ impl Observations {
             self.in_flight.remove(&hash);
         }
         // Without a sale, only the request says which charge strategy may have been used.
-        answer.charge_strategy = answer.charge_strategy.or(record.answer.charge_strategy);
-        self.burst.add_briefly(Record { latency_ms: now_ms - record.sent_ms, answer, ..record });
+        response.charge_strategy = response.charge_strategy.or(record.response.charge_strategy);
+        self.burst.add_briefly(Record { latency_ms: now_ms - record.sent_ms, response, ..record });
     }
 }
 

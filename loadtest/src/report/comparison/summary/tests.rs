@@ -466,7 +466,7 @@ fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
 }
 
 #[test]
-fn a_latency_threshold_says_that_it_includes_requests_without_an_answer() {
+fn a_latency_threshold_says_that_it_includes_requests_without_a_response() {
     let result =
         json!({ "rule": "max<9", "observed": "6ms", "value": 6.0, "passed": true, "aborted": false });
     let mut stats = RunStats::default();

@@ -88,7 +88,7 @@ impl Acquisition {
         LockNames::new(self.names.clone()).unwrap()
     }
 
-    fn answer(&self) -> AcquireStatus {
+    fn response(&self) -> AcquireStatus {
         match &self.status {
             Status::Waiting => AcquireStatus::Queued,
             Status::Holding { token, .. } => {
@@ -166,9 +166,9 @@ impl Model {
         acknowledged: Option<AcquireId>,
     ) -> Result<Reply, Rejection> {
         let now = self.now;
-        let last_answered = self.acquisitions_of(session_id).map(|a| a.acquire_id).max();
+        let last_with_response = self.acquisitions_of(session_id).map(|a| a.acquire_id).max();
         let session = self.session(session_id)?;
-        if acknowledged.is_some_and(|id| !session.has_acknowledged(id) && Some(id) > last_answered) {
+        if acknowledged.is_some_and(|id| !session.has_acknowledged(id) && Some(id) > last_with_response) {
             return Err(Rejection::NeverAnswered);
         }
 
@@ -197,7 +197,7 @@ impl Model {
                 return Err(Rejection::NamesDiffer);
             }
             existing.deliveries.insert(delivery);
-            return Ok(Reply::Acquire(existing.answer()));
+            return Ok(Reply::Acquire(existing.response()));
         }
         self.check_new_id(session_id, acquire_id)?;
 
@@ -237,7 +237,7 @@ impl Model {
                 self.end_acquisition(&acquisition, EndReason::Abandoned, events);
                 Ok(Reply::Acquire(AcquireStatus::Ended(EndReason::Abandoned)))
             }
-            Some(acquisition) => Ok(Reply::Acquire(acquisition.answer())),
+            Some(acquisition) => Ok(Reply::Acquire(acquisition.response())),
             None if is_acknowledged => Err(Rejection::Acknowledged),
             None => self.insert_tombstone(session_id, acquire_id),
         }

@@ -6,7 +6,7 @@ use super::{Acquisition, Model, Status};
 
 impl Model {
     pub(crate) fn acquisition(&self, session_id: SessionId, acquire_id: AcquireId) -> Option<AcquireStatus> {
-        self.acquisitions_of(session_id).find(|a| a.acquire_id == acquire_id).map(Acquisition::answer)
+        self.acquisitions_of(session_id).find(|a| a.acquire_id == acquire_id).map(Acquisition::response)
     }
 
     /// Returns the first time at which a session or a wait is overdue.

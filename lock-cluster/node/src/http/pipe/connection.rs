@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pipe_is_busy_from_its_first_call_to_its_last_answer() {
+    async fn a_pipe_is_busy_from_its_first_call_to_its_last_response() {
         let requests = [1, 2].map(|id| Request { id, call: CALL });
         let changes = RefCell::new(Vec::new());
         let set_busy = |is_busy| changes.borrow_mut().push(is_busy);
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pipe_that_closes_answers_the_calls_in_progress() {
+    async fn a_pipe_that_closes_responds_to_the_calls_in_progress() {
         let requests = [Request { id: 1, call: CALL }];
         // Force this order: the call begins, the pipe starts to close, and the call finishes.
         let call_began = Notify::new();

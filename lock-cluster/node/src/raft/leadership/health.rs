@@ -14,7 +14,7 @@ use crate::timing::Timing;
 // These four durations are counted in election timeouts.
 
 /// A leader has stalled if no quorum responds for this long.
-const UNANSWERED_TIMEOUTS_MAX: u32 = 2;
+const UNRESPONSIVE_TIMEOUTS_MAX: u32 = 2;
 /// A leader has stalled if it commits none of its pending entries for this long. Replacing a dead connection
 /// takes less time.
 const UNCOMMITTED_TIMEOUTS_MAX: u32 = 3;
@@ -28,7 +28,7 @@ pub(super) struct Health {
     election_timeout: Duration,
     heartbeat_interval: Duration,
     /// How long no quorum has responded in time.
-    unanswered_for: Duration,
+    unresponsive_for: Duration,
     /// How long entries have been pending without any commit.
     uncommitted_for: Duration,
     /// How long the current stall has lasted.
@@ -48,7 +48,7 @@ pub(super) struct LogIndexes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Stall {
     #[error("no quorum acknowledges its heartbeats in time")]
-    Unanswered,
+    Unresponsive,
     #[error(
         "its heartbeats are acknowledged, but its entries are not committed. The network may drop large \
          packets (check the MTU of a VPN or tunnel), disks may be slow, or the other members may still be \
@@ -62,7 +62,7 @@ impl Health {
         Self {
             election_timeout: timing.election_timeout(),
             heartbeat_interval,
-            unanswered_for: Duration::ZERO,
+            unresponsive_for: Duration::ZERO,
             uncommitted_for: Duration::ZERO,
             stalled_for: Duration::ZERO,
             log: LogIndexes::default(),
@@ -71,9 +71,9 @@ impl Health {
 
     /// Advances by one heartbeat. `ack_age` is the age of the last message that a quorum has acknowledged.
     pub(super) fn step(&mut self, ack_age: Option<Duration>, log: LogIndexes) {
-        self.unanswered_for = match ack_age {
+        self.unresponsive_for = match ack_age {
             Some(age) if age < self.election_timeout => age,
-            _ => self.unanswered_for + self.heartbeat_interval,
+            _ => self.unresponsive_for + self.heartbeat_interval,
         };
 
         let is_commit_stuck = log.committed == self.log.committed && log.committed < log.last;
@@ -87,8 +87,8 @@ impl Health {
 
     /// Returns why this leader has stalled, or `None` if it is healthy.
     pub(super) fn stall(&self) -> Option<Stall> {
-        if self.unanswered_for >= self.election_timeout * UNANSWERED_TIMEOUTS_MAX {
-            return Some(Stall::Unanswered);
+        if self.unresponsive_for >= self.election_timeout * UNRESPONSIVE_TIMEOUTS_MAX {
+            return Some(Stall::Unresponsive);
         }
         if self.uncommitted_for >= self.election_timeout * UNCOMMITTED_TIMEOUTS_MAX {
             return Some(Stall::Uncommitted);

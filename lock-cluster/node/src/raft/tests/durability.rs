@@ -36,13 +36,13 @@ async fn assert_waits_for_flush(proposal: impl Future, held: &HeldFlushes) {
     };
     tokio::select! {
         biased;
-        _ = proposal => panic!("answered before it was durable"),
+        _ = proposal => panic!("responded before it was durable"),
         () = observation => {}
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_answered_before_its_flush() {
+async fn nothing_gets_a_response_before_its_flush() {
     let dir = tempfile::tempdir().unwrap();
     let held = HeldFlushes::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;

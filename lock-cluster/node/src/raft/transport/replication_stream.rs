@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn new_requests_do_not_keep_a_connection_without_answers_open() {
+    async fn new_requests_do_not_keep_a_connection_without_responses_open() {
         let (near, _far) = pair(SOCKET_BYTES).await;
         let trickle = futures::stream::repeat(()).then(|()| sleep(STALL_DEADLINE / 3)).map(|()| request(1));
         let mut idle = None;

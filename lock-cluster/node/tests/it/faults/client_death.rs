@@ -13,7 +13,7 @@ const TTL: Duration = Duration::from_secs(3);
 /// `cancelled.rs` tests the same with in-process nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn a_client_that_dies_between_commit_and_answer_leaves_nothing_after_its_ttl() {
+async fn a_client_that_dies_between_commit_and_response_leaves_nothing_after_its_ttl() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let session = RawSession::open_at(cluster.url(leader), TTL).await;

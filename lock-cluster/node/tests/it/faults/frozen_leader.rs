@@ -61,7 +61,11 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
     let mut failed_reads = 0;
     let mut assert_not_stale = |response: Option<(StatusCode, Value)>| match response {
         Some((StatusCode::OK, lock)) => {
-            assert_eq!(lock["holder"]["fencing_token"], new_grant.fencing_token(), "a stale answer: {lock}");
+            assert_eq!(
+                lock["holder"]["fencing_token"],
+                new_grant.fencing_token(),
+                "a stale response: {lock}"
+            );
         }
         // Any other response is acceptable, and so is a timeout.
         _ => failed_reads += 1,
@@ -72,7 +76,7 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
     for _ in 0..LATER_READS {
         assert_not_stale(read_lock(cluster.url(leader), Duration::from_secs(3)).await);
     }
-    println!("{failed_reads} of {} questions were not answered with a holder", PENDING_READS + LATER_READS);
+    println!("{failed_reads} of {} questions got no response with a holder", PENDING_READS + LATER_READS);
 
     // Wait until anything that the old leader proposed is committed or discarded.
     sleep_until(Instant::now() + TTL / 3).await;

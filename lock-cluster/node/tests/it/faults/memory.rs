@@ -176,7 +176,7 @@ async fn send_without_reading(url: String) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn a_client_that_reads_no_answers_does_not_use_the_memory_of_a_node() {
+async fn a_client_that_reads_no_responses_does_not_use_the_memory_of_a_node() {
     if cfg!(not(target_os = "linux")) {
         return testkit::skip_on_this_system("/proc");
     }

@@ -14,7 +14,7 @@ use super::raw_session::{RawSession, client, until_free, until_waiters};
 use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiter_whose_session_expires_is_answered_and_never_gets_the_lock() {
+async fn a_waiter_whose_session_expires_gets_a_response_and_never_gets_the_lock() {
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
     let holder = client(&cluster, "holder", TTL).await;

@@ -51,7 +51,7 @@ async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_on
         assert!(!grant.is_lost(), "offset {offset_s} s: a live session was lost");
 
         // Check that the jump has really reached the node.
-        let logged_s = last_logged_s(&cluster.log_file(leader)).expect("the node logs its answers");
+        let logged_s = last_logged_s(&cluster.log_file(leader)).expect("the node logs its responses");
         assert!(WallClock::shows(logged_s, offset_s), "the clock of the leader did not jump");
     }
     grant.release().await.unwrap();

@@ -265,7 +265,7 @@ async fn requests_that_arrive_too_slowly_are_closed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_accepts_connections_and_never_answers_delays_no_other() {
+async fn a_member_that_accepts_connections_and_never_responds_delays_no_other() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
 

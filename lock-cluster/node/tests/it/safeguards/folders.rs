@@ -318,7 +318,7 @@ async fn a_directory_that_an_earlier_release_has_marked_as_an_older_copy_works_a
 
 /// A member without a quorum appends nothing, so any sync of its log must come from the startup code.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_syncs_the_log_that_it_finds_before_it_answers() {
+async fn a_member_syncs_the_log_that_it_finds_before_it_responds() {
     match testkit::command("strace").args(["-o", "/dev/null", "true"]).output().await {
         Ok(output) if output.status.success() => {}
         Ok(_) => return testkit::skip_on_this_system("the right to trace a process"),

@@ -24,7 +24,7 @@ async fn a_follower_that_starts_alone_is_never_ready() {
 
     fleet.start(follower, &[]);
     let (status, body) =
-        eventually(DEADLINE, "an answer", async || get(fleet.url(follower) + "/readyz").await).await;
+        eventually(DEADLINE, "a response", async || get(fleet.url(follower) + "/readyz").await).await;
     assert_eq!(status, 503, "{body}");
 }
 
@@ -55,7 +55,7 @@ async fn followers_send_clients_to_the_new_address_of_the_leader() {
         })
         .await;
 
-        let leader_url = eventually(DEADLINE, "an answer that needs a leader", async || {
+        let leader_url = eventually(DEADLINE, "a response that needs a leader", async || {
             match get(fleet.url(at) + "/v1/locks/a").await? {
                 // A follower redirects to the leader.
                 (421, body) => body["leader"]["client_url"].as_str().map(str::to_owned),
@@ -94,7 +94,7 @@ async fn a_member_that_lags_does_not_warn_of_lost_fencing_tokens() {
     let url = format!("{}/v1/sessions/{}", fleet.url(LAGGING), uuid::Uuid::now_v7());
     let body = serde_json::json!({ "ttl_ms": 5000, "token_floor": 1 });
     let open_session = async || testkit::http_client().put(&url).json(&body).send().await.ok();
-    assert_eq!(eventually(DEADLINE, "an answer", open_session).await.status(), 503);
+    assert_eq!(eventually(DEADLINE, "a response", open_session).await.status(), 503);
     fleet.start_all().await;
     fleet.assert_grants().await;
     assert!(!fleet.log(LAGGING).contains(WARNING), "{}", fleet.log(LAGGING));

@@ -9,7 +9,7 @@ use crate::api::Api;
 use crate::cluster::WAIT;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_shown() {
+async fn a_node_with_a_client_token_responds_to_nobody_else_and_no_secret_is_ever_shown() {
     if cfg!(not(target_os = "linux")) {
         return testkit::skip_on_this_system("/proc");
     }

@@ -37,7 +37,7 @@ fn acquires(attempt: Attempt) -> Observation {
 }
 
 fn granted(attempt: Attempt, token: u64) -> Observation {
-    Observation::Answered(attempt, Verdict::Granted(token))
+    Observation::Responded(attempt, Verdict::Granted(token))
 }
 
 /// Returns the violations in a history of one observation per second.
@@ -66,7 +66,7 @@ fn a_correct_history_passes() {
         Observation::Releases(ana()),
         granted(ben(), 2),
         Observation::Released(ana()),
-        Observation::Answered(ana(), Verdict::Over),
+        Observation::Responded(ana(), Verdict::Over),
         // Ben loses his session during this read, so it may find the lock free.
         read_starts(2),
         Observation::Lost(ben().session),
@@ -94,7 +94,7 @@ fn two_holders_of_one_of_several_names_are_found() {
 }
 
 #[test]
-fn a_client_whose_release_has_no_answer_yet_holds_nothing() {
+fn a_client_whose_release_has_no_response_yet_holds_nothing() {
     let history = vec![
         acquires(ana()),
         acquires(ben()),
@@ -157,13 +157,13 @@ fn a_token_given_twice_is_found() {
 }
 
 #[test]
-fn a_different_answer_to_the_same_attempt_is_found() {
+fn a_different_response_to_the_same_attempt_is_found() {
     assert_violation(vec![acquires(ana()), granted(ana(), 1), granted(ana(), 2)], "then Granted(2)");
 
-    let history = vec![acquires(ana()), Observation::Answered(ana(), Verdict::TimedOut), granted(ana(), 1)];
-    assert_violation(history, "was answered TimedOut, then Granted(1)");
+    let history = vec![acquires(ana()), Observation::Responded(ana(), Verdict::TimedOut), granted(ana(), 1)];
+    assert_violation(history, "got the response TimedOut, then Granted(1)");
 
-    let history = vec![acquires(ana()), granted(ana(), 1), Observation::Answered(ana(), Verdict::Over)];
+    let history = vec![acquires(ana()), granted(ana(), 1), Observation::Responded(ana(), Verdict::Over)];
     assert_violation(history, "then Over");
 }
 
@@ -194,7 +194,7 @@ fn a_session_that_expires_too_early_is_found() {
 
 #[test]
 fn only_a_break_explains_a_broken_lock() {
-    let broken = Observation::Answered(ana(), Verdict::Over);
+    let broken = Observation::Responded(ana(), Verdict::Over);
     assert_violation(vec![acquires(ana()), granted(ana(), 1), broken.clone()], "then Over");
 
     let history = vec![acquires(ana()), granted(ana(), 1), Observation::Breaks(1), broken];

@@ -19,7 +19,7 @@ fn acquires(client: u64) -> Observation {
 }
 
 fn granted(client: u64, token: u64) -> Observation {
-    Observation::Answered(attempt(client), Verdict::Granted(token))
+    Observation::Responded(attempt(client), Verdict::Granted(token))
 }
 
 fn releases(client: u64) -> Observation {
@@ -151,13 +151,13 @@ fn after_its_release_was_confirmed_an_attempt_cannot_hold() {
 
 #[test]
 fn a_free_lock_is_not_refused() {
-    let refused = |client| [acquires(client), Observation::Answered(attempt(client), Verdict::Held)];
+    let refused = |client| [acquires(client), Observation::Responded(attempt(client), Verdict::Held)];
     assert_not_linearizable(cycle(1, 1).into_iter().chain(refused(2)));
     assert_linearizable([acquires(1), granted(1, 1)].into_iter().chain(refused(2)));
 
     // An attempt for several locks may wait for this one while it is free.
     let both = Observation::Acquires(attempt(3), LockNames::parse(&["gate", "yard"]).unwrap());
-    let timed_out = Observation::Answered(attempt(3), Verdict::TimedOut);
+    let timed_out = Observation::Responded(attempt(3), Verdict::TimedOut);
     assert_linearizable([both].into_iter().chain(refused(2)).chain([timed_out]).chain(cycle(1, 1)));
 }
 

@@ -325,7 +325,7 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
     ] {
         // The box office says 503 during an election.
         let try_get = async || Some(get(path).await).filter(|reply| reply.status != 503);
-        let text = testkit::repeat_until("the lock cluster answers", try_get).await.is(200).body.to_string();
+        let text = testkit::repeat_until("the lock cluster responds", try_get).await.is(200).body.to_string();
         assert!(text.contains(expected), "{path}: {text}");
         assert!(!text.contains(purchase), "{path}: {text}");
         assert!(!text.contains(&session), "{path}: {text}");
@@ -453,13 +453,13 @@ async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases()
     let records: Vec<Record> = fans.join_all().await.into_iter().flatten().collect();
 
     // The fans got and kept their tickets, and their purchase ids stayed secret.
-    let failures: Vec<_> = records.iter().filter(|record| !record.answer.is_completed()).collect();
+    let failures: Vec<_> = records.iter().filter(|record| !record.response.is_completed()).collect();
     assert!(failures.is_empty(), "sales did not continue: {failures:#?}");
     let kept = api.shop.check_kept(&records).await;
     assert!(kept.lost.is_empty(), "{kept:?}");
     assert_eq!(kept.unreadable, 0, "{kept:?}");
     for record in &records {
-        let id = record.answer.purchase_id.as_ref().expect("a sale has an id").as_str();
+        let id = record.response.purchase_id.as_ref().expect("a sale has an id").as_str();
         assert!(!seen.0.lock().unwrap().contains(id), "the stranger has seen {id}");
     }
     assert_audit_passes(&api.settled_audit(&event).await);

@@ -26,7 +26,7 @@ fn spawn(command: &mut Command, stdout: impl Into<Stdio>, stderr: impl Into<Stdi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_lines_are_counted() {
+async fn with_closed_outputs_an_open_purchase_gets_its_response_after_ctrl_c_and_lost_lines_are_counted() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
     let api = ApiClient::at(&ports);
@@ -45,7 +45,7 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
     api.wait_for_a_charge(&event).await;
     assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
 
-    let reply = buyer.await.expect("an answer");
+    let reply = buyer.await.expect("a response");
     assert!(matches!(reply.status, 201 | 202), "{reply:?}");
     assert!(dropped > Some(0), "{metrics}");
 }

@@ -57,7 +57,7 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     program.kill().await;
     let first_attempts = crowd.records().await;
     eprintln!("killed: {:?}", outcomes(&first_attempts));
-    assert!(first_attempts.iter().any(|record| record.answer.is_silent()), "the kill interrupts a request");
+    assert!(first_attempts.iter().any(|record| record.response.is_silent()), "the kill interrupts a request");
 
     let restarted_at = Instant::now();
     let mut program = program::start(dir.path(), &ports).await;
@@ -73,9 +73,10 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     assert_sales_are_durable(&api, &first_attempts, sales_before_kill()).await;
 
     // Buyers who got no response retry with the same key, and get no second ticket.
-    let unanswered = first_attempts.iter().filter(|record| record.answer.is_silent());
-    let unanswered_orders = unanswered.map(|record| orders[record.index as usize].clone()).collect();
-    let retried = Crowd::start(&api.shop, unanswered_orders, RetryPolicy::UntilFinal).records().await;
+    let without_response = first_attempts.iter().filter(|record| record.response.is_silent());
+    let orders_without_response =
+        without_response.map(|record| orders[record.index as usize].clone()).collect();
+    let retried = Crowd::start(&api.shop, orders_without_response, RetryPolicy::UntilFinal).records().await;
     assert_allowed(&retried);
 
     // Seats of declined cards are available again; none is lost.
@@ -113,7 +114,7 @@ async fn a_full_disk_loses_no_sale_and_failed_purchases_can_be_retried() {
         first_attempts.extend(Crowd::start(&api.shop, orders.to_vec(), RetryPolicy::Never).records().await);
     }
     eprintln!("on a full disk: {:?}", outcomes(&first_attempts));
-    assert!(first_attempts.iter().any(|record| !record.answer.is_completed()), "the disk was not full");
+    assert!(first_attempts.iter().any(|record| !record.response.is_completed()), "the disk was not full");
     program.kill().await;
 
     // Restart without the size limit, and let every buyer retry.
@@ -124,7 +125,7 @@ async fn a_full_disk_loses_no_sale_and_failed_purchases_can_be_retried() {
 
     // On a slow machine, the disk is full for longer than a hold lasts. Such a purchase is rejected, and its
     // buyer begins a new one.
-    let expired = retried.iter().filter(|record| record.answer.slug.as_deref() == Some("hold-expired"));
+    let expired = retried.iter().filter(|record| record.response.slug.as_deref() == Some("hold-expired"));
     let new_orders: Vec<_> =
         expired.map(|record| order(Strategy::Atomic, "anew", record.index, &[(&event, 1)])).collect();
     let rejected = new_orders.len();

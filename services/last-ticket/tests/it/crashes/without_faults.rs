@@ -66,9 +66,9 @@ async fn run_round(api: &ApiClient, event: &EventId) -> Vec<String> {
                 let stalled = watch.stalled_for();
                 assert!(
                     stalled >= EXCUSING_STALL_MIN,
-                    "a purchase got no answer, with {stalled:?} of stalls"
+                    "a purchase got no response, with {stalled:?} of stalls"
                 );
-                Some(format!("no answer within {HANG_TIMEOUT:?}"))
+                Some(format!("no response within {HANG_TIMEOUT:?}"))
             }
         }
     };

@@ -92,7 +92,7 @@ impl Sale {
 
         stop.cancel();
         let results =
-            tokio::time::timeout(DEADLINE, join_all(buyers)).await.expect("each buyer gets an answer");
+            tokio::time::timeout(DEADLINE, join_all(buyers)).await.expect("each buyer gets a response");
         results.into_iter().for_each(Result::unwrap);
         println!(
             "{}: {} tickets; selling and ready again after {elapsed:.1?}",

@@ -177,7 +177,7 @@ async fn run_case(harness: &Harness, name: &str, case: &Case) -> Vec<Point> {
     assert_eq!(buyer.net_charged(&reply.id()).await, expected_charge, "{name}");
     assert_eq!(finished["id"], reply.id(), "{name}");
     assert_eq!(reply.body["tickets"][0]["id"], finished["tickets"][0]["id"], "{name}");
-    assert_eq!(buyer.buy().await.text, reply.text, "{name}: a retry gets the same answer");
+    assert_eq!(buyer.buy().await.text, reply.text, "{name}: a retry gets the same response");
     for url in buyer.urls {
         assert_eq!(api.get(&url).await.body["id"], finished["id"], "{name}: {url} was handed out");
     }

@@ -192,10 +192,10 @@ testkit::for_each_engine! {
         let refunded = Purchase { name: "refunded-at-gateway".to_owned(), card: "card_ok" };
         assert_eq!(refunded.finish(&api).await["status"], "cancelled");
 
-        let unanswered = Purchase { name: "no-answer".to_owned(), card: "card_expiring" };
+        let without_response = Purchase { name: "no-answer".to_owned(), card: "card_expiring" };
         let stored_reply =
-            async || Some(send_retrying(unanswered.request(&api)).await).filter(Reply::replayed);
-        eventually(COMPLETION_TIMEOUT, "an answer", stored_reply).await.problem(409, "purchase-cancelled");
+            async || Some(send_retrying(without_response.request(&api)).await).filter(Reply::replayed);
+        eventually(COMPLETION_TIMEOUT, "a response", stored_reply).await.problem(409, "purchase-cancelled");
         api.assert_shop_passes().await;
         shop.stop().await.unwrap();
     }

@@ -117,7 +117,7 @@ async fn a_purchase_is_one_trace_from_the_box_office_to_the_leader_of_the_lock_c
     let event = api.event("traced", 1).await;
     let order = order(Strategy::Raft, "buyer", 0, &[(&event, 1)]);
     let records = Crowd::start(&api.shop, vec![order], RetryPolicy::AfterStall).records().await;
-    assert!(records.last().unwrap().answer.is_completed(), "{records:?}");
+    assert!(records.last().unwrap().response.is_completed(), "{records:?}");
 
     let find_paths = async || grant_paths(&spans.lock().unwrap());
     let (trace_id, paths) =

@@ -45,7 +45,7 @@ async fn run_repetition(shop: &AllInOne, buyers: u32, repetition: u32) {
 
     // The test provokes no errors, so only a stall of the test machine justifies a retry.
     assert_retries_are_excused(&records, &[], &stall_watch);
-    let sold = records.iter().filter(|record| record.answer.is_completed()).count();
+    let sold = records.iter().filter(|record| record.response.is_completed()).count();
     assert_eq!(sold, 1, "repetition {repetition}: {:?}", outcomes(&records));
 
     let charges = shop.api.charges_by_key(&event).await;

@@ -61,7 +61,7 @@ async fn assert_sells_every_seat_once(shop: AllInOne) {
 
         // Each strategy must have sold something, or they were not really mixed.
         let mut sales = BTreeMap::new();
-        for record in records.iter().filter(|record| record.answer.is_completed()) {
+        for record in records.iter().filter(|record| record.response.is_completed()) {
             *sales.entry(strategy_of(record.index)).or_insert(0) += 1;
         }
         assert_eq!(

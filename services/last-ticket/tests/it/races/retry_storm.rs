@@ -77,7 +77,7 @@ pub(crate) async fn assert_charges_once(shop: &AllInOne, size: StormPlan) {
 fn responses_by_key(records: &[Record]) -> BTreeMap<&str, Vec<&PurchaseResponse>> {
     let mut by_key: BTreeMap<&str, Vec<&PurchaseResponse>> = BTreeMap::new();
     for record in records {
-        by_key.entry(&record.idempotency_key).or_default().push(&record.answer);
+        by_key.entry(&record.idempotency_key).or_default().push(&record.response);
     }
     by_key
 }

@@ -89,7 +89,7 @@ async fn assert_finishes_and_replays(api: &ApiClient, recorded: &RecordedPurchas
     assert_eq!(purchase["items"], recorded.request["items"]);
 
     // A purchase interrupted during capture becomes `completed` just before its response is stored.
-    let replay = eventually(DEADLINE, &format!("an answer for {buyer}"), async || {
+    let replay = eventually(DEADLINE, &format!("a response for {buyer}"), async || {
         let replay = send_retrying(api.purchase(buyer, &recorded.request)).await;
         (replay.slug() != "purchase-in-progress").then_some(replay)
     })

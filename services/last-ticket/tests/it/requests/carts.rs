@@ -23,9 +23,9 @@ async fn opposite_carts_are_all_sold_without_a_deadlock() {
     });
     let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::AfterStall).records().await;
 
-    let sold = records.iter().filter(|record| record.answer.is_completed()).count();
+    let sold = records.iter().filter(|record| record.response.is_completed()).count();
     assert_eq!(sold as u32, carts(), "{:?}", outcomes(&records));
-    let with_both_tickets = records.iter().filter(|record| record.answer.tickets.len() == 2).count();
+    let with_both_tickets = records.iter().filter(|record| record.response.tickets.len() == 2).count();
     assert_eq!(with_both_tickets, sold);
 
     for event in [&event_a, &event_b] {

@@ -33,7 +33,7 @@ async fn the_printed_line_buys_the_last_ticket_after_each_start() {
         assert_eq!(events["events"].as_array().unwrap().len(), earlier_sales, "a start creates no event");
 
         let command = format!("curl {}", shop.text_after("curl "));
-        assert!(command.contains(r" -w '\n' "), "the prompt would follow the answer: {command}");
+        assert!(command.contains(r" -w '\n' "), "the prompt would follow the response: {command}");
         let (status, purchase) = paste_retrying(&command, "").await;
         assert_eq!(status, 201, "{purchase}");
         assert_eq!(purchase["tickets"].as_array().map(Vec::len), Some(1), "{purchase}");

@@ -37,7 +37,7 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     }
 
     // Poll, because the box office omits a member that responds slowly.
-    eventually(DEADLINE, "three nodes to answer beyond the end of their logs", async || {
+    eventually(DEADLINE, "three nodes to respond beyond the end of their logs", async || {
         let body = api.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
         (body["nodes"].as_array()?.len() == MEMBERS).then_some(())
     })

@@ -88,7 +88,7 @@ async fn shutdown_waits_for_neither_streams_nor_slow_cards_and_loses_no_purchase
 
     // If shutdown had waited for the stream, it would have timed out and truncated it.
     stream.bytes().await.expect("the stream has a proper end");
-    let reply = buyer.await.expect("a purchase under way is answered");
+    let reply = buyer.await.expect("a purchase under way gets a response");
     assert!(matches!(reply.status, 201 | 202), "{} {}", reply.status, reply.body);
 
     let mut program = program::start(dir.path(), &ports).await;

@@ -232,7 +232,7 @@ impl ApiClient {
         path: &str,
         customize: impl Fn(RequestBuilder) -> RequestBuilder,
     ) -> Reply {
-        repeat_until(&format!("the lock cluster's leader answers {method} {path}"), async || {
+        repeat_until(&format!("the lock cluster's leader responds to {method} {path}"), async || {
             // Try all members, the leader first: just after a start, the box office may still name an earlier
             // leader.
             let mut ports = self.ports.lock_clients.to_vec();

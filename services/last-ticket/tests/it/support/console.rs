@@ -85,7 +85,7 @@ pub(crate) fn can_paste() -> bool {
 /// Runs a curl command in bash, and returns the response's status and body. Retries if the lock cluster was
 /// unavailable after a machine stall.
 pub(crate) async fn paste_retrying(command: &str, presenter_token: &str) -> (u16, Value) {
-    testkit::repeat_until("the lock cluster answers", async || {
+    testkit::repeat_until("the lock cluster responds", async || {
         let (status, body) = paste_once(command, presenter_token).await;
         (body["type"] != "/problems/lock-unavailable").then_some((status, body))
     })

@@ -125,7 +125,7 @@ async fn buy(
 
 /// Returns whether the buyer should retry, after sleeping for the retry delay if so.
 async fn should_retry(policy: RetryPolicy, record: &Record, retries: &mut Retries) -> bool {
-    let response = &record.answer;
+    let response = &record.response;
     let failure = format!("{} got {}", record.idempotency_key, response.label());
     match policy {
         RetryPolicy::AfterStall if response.label() == LOCK_UNAVAILABLE => retries.excuses(&failure).await,
@@ -164,7 +164,7 @@ pub(crate) fn order(strategy: Strategy, group: &'static str, index: u32, items: 
 pub(crate) fn outcomes(records: &[Record]) -> BTreeMap<String, usize> {
     let mut outcomes = BTreeMap::new();
     for record in records {
-        *outcomes.entry(record.answer.label()).or_insert(0) += 1;
+        *outcomes.entry(record.response.label()).or_insert(0) += 1;
     }
     outcomes
 }
@@ -172,7 +172,7 @@ pub(crate) fn outcomes(records: &[Record]) -> BTreeMap<String, usize> {
 /// Fails if a buyer had to retry, unless the machine stalled or the response's label is in `provoked`.
 #[track_caller]
 pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], watch: &StallWatch) {
-    let retried = records.iter().map(|record| &record.answer).filter(|response| !response.is_final());
+    let retried = records.iter().map(|record| &record.response).filter(|response| !response.is_final());
     let unprovoked = retried.filter(|response| !provoked.contains(&response.label().as_str()));
     let details =
         BTreeSet::from_iter(unprovoked.map(|response| response.detail.as_deref().unwrap_or_default()));
@@ -185,6 +185,6 @@ pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], 
 /// Fails if a request got no response, or one that load must not cause, such as a 500.
 #[track_caller]
 pub(crate) fn assert_allowed(records: &[Record]) {
-    let disallowed: Vec<_> = records.iter().filter(|record| !record.answer.is_allowed()).collect();
+    let disallowed: Vec<_> = records.iter().filter(|record| !record.response.is_allowed()).collect();
     assert!(disallowed.is_empty(), "{:?}\n{disallowed:#?}", outcomes(records));
 }

@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flushes_during_an_fsync_share_the_next_one_and_none_is_answered_before_its_own() {
+    fn flushes_during_an_fsync_share_the_next_one_and_none_gets_a_response_before_its_own() {
         // The test plays the disk: it receives each fsync's callback, and calls it to finish that fsync.
         let (fsync_tx, fsync_rx) = mpsc::channel();
         // Each completed flush reports its number, and whether it succeeded.

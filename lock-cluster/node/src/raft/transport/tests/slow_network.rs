@@ -48,7 +48,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
     };
 
     let reply = timeout(testkit::DEADLINE, heartbeats).await;
-    reply.expect("a heartbeat is answered");
+    reply.expect("a heartbeat gets a response");
     assert!(dropped_heartbeats > 0, "the connection was too fast to drop a heartbeat");
     follower.abort();
 }

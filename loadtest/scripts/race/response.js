@@ -1,4 +1,4 @@
-// Turns an HTTP response into plain data that can be compared with other answers, and printed.
+// Turns k6's HTTP response into plain data that can be compared with other responses, and printed.
 import { problemOf } from './problem.js';
 import { moveOf } from './redirects.js';
 import { seatsIn } from './seats.js';
@@ -9,10 +9,10 @@ import { userTextsIn } from './wording.js';
  * @import { Response } from 'k6/http'
  * @typedef {'first' | 'repeat' | 'lossy' | 'cart repeat' | 'probe' | 'crowd' | 'rush' | 'cart' | 'rest'
  *   | 'replay' | 'return'} Step
- * @typedef {object} Answer
+ * @typedef {object} PurchaseResponse
  * @property {{number: number, seat: number, quantity: number}} buyer
  * @property {Step} step the part of the run that has sent the purchase
- * @property {number} status 0 if there was no answer
+ * @property {number} status 0 if there was no response
  * @property {'sale' | 'refusal' | null} stated what it is, if the user or the status says so
  * @property {boolean} isNamed whether the user says so
  * @property {boolean} hasSoldText
@@ -34,14 +34,14 @@ const DIGIT = /\d/;
 
 /**
  * @param {Response} res
- * @param {Answer['buyer'] & {key: string}} buyer
+ * @param {PurchaseResponse['buyer'] & {key: string}} buyer
  * @param {Step} step
  * @param {boolean} [isSale]
- * @returns {Answer}
+ * @returns {PurchaseResponse}
  */
-export function answerOf(res, { number, seat, quantity, key }, step, isSale) {
+export function responseOf(res, { number, seat, quantity, key }, step, isSale) {
   const { hasSoldText, hasRefusedText } = userTextsIn(res, redirectOf(res));
-  /** @type {Answer['stated']} */
+  /** @type {PurchaseResponse['stated']} */
   let stated = null;
   if ((hasSoldText && res.status < 500) || (isSale && !hasRefusedText)) stated = 'sale';
   else if (hasRefusedText || isSale === false) stated = 'refusal';
@@ -91,28 +91,28 @@ export function answerOf(res, { number, seat, quantity, key }, step, isSale) {
 
 /**
  * Whether the shop may or may not have sold a ticket.
- * @param {{status: number, stated?: Answer['stated']}} answer
+ * @param {{status: number, stated?: PurchaseResponse['stated']}} response
  */
 export function isLost({ status, stated }) {
   return !stated && (status === 0 || status >= 500);
 }
 
-/** Whether the answer can be that of a sale. @param {Answer} answer */
-export function isSuccess(answer) {
-  return answer.stated !== 'refusal' && !answer.reason && !isLost(answer);
+/** Whether the response can be that of a sale. @param {PurchaseResponse} response */
+export function isSuccess(response) {
+  return response.stated !== 'refusal' && !response.reason && !isLost(response);
 }
 
-/** Whether the shop says that the payment failed. @param {Answer} answer */
+/** Whether the shop says that the payment failed. @param {PurchaseResponse} response */
 export function isDeclined({ status, hasRefusedText }) {
   return status === 402 && !hasRefusedText;
 }
 
-/** @param {Answer} answer @param {string} place */
-export function valueAt(answer, place) {
-  return answer.words[place] ?? '';
+/** @param {PurchaseResponse} response @param {string} place */
+export function valueAt(response, place) {
+  return response.words[place] ?? '';
 }
 
-/** @param {Answer} answer */
+/** @param {PurchaseResponse} response */
 export function wordsIn({ words }) {
   const all = Object.values(words).join(' ');
   return all ? all.split(' ') : [];
@@ -146,7 +146,7 @@ function wordsOf(leaves, secrets) {
     `\\b\\d{4}-\\d\\d-\\d\\d\\S*|\\d+[:.]\\d[\\d:.]*|\\b${String(Date.now()).slice(0, 3)}\\d{7,}`,
     'g',
   );
-  /** @type {Answer['words']} */
+  /** @type {PurchaseResponse['words']} */
   const words = {};
   for (const [path, value] of leaves) {
     const text = hide(String(value).slice(0, TEXT_MAX), secrets, '0').replace(times, '0');
@@ -174,7 +174,7 @@ function contentOf(res) {
   return text.replace(/\s{2,}|[^\S ]/g, ' ').slice(0, TEXT_MAX);
 }
 
-/** Returns the path and the query that an answer points to, or has led to. @param {Response} res */
+/** Returns the path and the query that a response points to, or has led to. @param {Response} res */
 function redirectOf(res) {
   const [from, to] = [res.request.url, res.headers.Location ?? res.url].map((url) =>
     url.replace(/^\w+:\/\/[^/]*\/?/, '/'),

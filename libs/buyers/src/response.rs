@@ -97,18 +97,19 @@ impl PurchaseResponse {
 
     /// Parses a response body. If it is neither a purchase nor a problem, the body's fields stay empty.
     pub fn parse(status: u16, replayed: bool, retry_after_s: Option<u64>, body: &[u8]) -> Self {
-        let mut answer = Self { status: Some(status), replayed, retry_after_s, ..Self::default() };
-        let Ok(body) = serde_json::from_slice::<Body>(body) else { return answer };
+        let mut response = Self { status: Some(status), replayed, retry_after_s, ..Self::default() };
+        let Ok(body) = serde_json::from_slice::<Body>(body) else { return response };
 
         let slug = body.problem_type.as_deref().and_then(|path| path.rsplit('/').next());
-        answer.slug = slug.map(str::to_owned);
-        answer.detail = body.detail;
-        answer.purchase_id = body.id.or(body.purchase_id);
-        answer.purchase_status = body.purchase_status.and_then(|status| serde_json::from_value(status).ok());
-        answer.tickets = body.tickets;
-        answer.charge_strategy = body.charge_strategy;
-        answer.timings = body.timings;
-        answer
+        response.slug = slug.map(str::to_owned);
+        response.detail = body.detail;
+        response.purchase_id = body.id.or(body.purchase_id);
+        response.purchase_status =
+            body.purchase_status.and_then(|status| serde_json::from_value(status).ok());
+        response.tickets = body.tickets;
+        response.charge_strategy = body.charge_strategy;
+        response.timings = body.timings;
+        response
     }
 
     fn from_transport_error(error: &reqwest::Error) -> Self {
@@ -216,7 +217,7 @@ pub struct Record {
     /// The response time, in milliseconds.
     pub latency_ms: f64,
     /// The response, or the transport error.
-    pub answer: PurchaseResponse,
+    pub response: PurchaseResponse,
 }
 
 impl Record {
@@ -226,7 +227,7 @@ impl Record {
         attempt: u32,
         sent: Duration,
         latency: Duration,
-        answer: PurchaseResponse,
+        response: PurchaseResponse,
     ) -> Self {
         Self {
             group: order.group,
@@ -236,7 +237,7 @@ impl Record {
             items: order.items.lines().into(),
             sent_ms: sent.as_secs_f64() * 1000.0,
             latency_ms: latency.as_secs_f64() * 1000.0,
-            answer,
+            response,
         }
     }
 
@@ -261,13 +262,13 @@ mod tests {
             "tickets":[{"id":"t-1","event_id":"e"}],"amount":{"amount_minor":1,"currency":"EUR"},
             "timings":{"total_ms":9.0,"lock_wait_ms":4.5,"section_ms":1.0,"payment_ms":2.0}}"#;
 
-        let answer = PurchaseResponse::parse(201, true, None, body);
+        let response = PurchaseResponse::parse(201, true, None, body);
 
-        assert_eq!(answer.label(), "201 replayed");
-        assert_eq!(answer.purchase_id.as_ref().map(PurchaseId::as_str), Some("p-1"));
-        assert_eq!(answer.purchase_status, Some(PurchaseStatus::Completed));
-        assert_eq!(answer.tickets.len(), 1);
-        assert_eq!(answer.timings.map(|timings| timings.lock_wait_ms), Some(4.5));
+        assert_eq!(response.label(), "201 replayed");
+        assert_eq!(response.purchase_id.as_ref().map(PurchaseId::as_str), Some("p-1"));
+        assert_eq!(response.purchase_status, Some(PurchaseStatus::Completed));
+        assert_eq!(response.tickets.len(), 1);
+        assert_eq!(response.timings.map(|timings| timings.lock_wait_ms), Some(4.5));
     }
 
     #[test]
@@ -278,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn contention_may_answer_503_only_with_retry_after() {
+    fn contention_may_respond_with_503_only_with_retry_after() {
         assert!(problem(503, "lock-wait-timeout", Some(1)).is_allowed());
         assert!(!problem(503, "lock-wait-timeout", None).is_allowed());
         assert!(!problem(500, "internal", Some(1)).is_allowed());
@@ -309,18 +310,18 @@ mod tests {
     #[tokio::test]
     async fn an_oversized_response_is_an_unknown_outcome_and_is_not_retried() {
         let request = service_kit::http_client().post(testkit::oversized_server(201).await);
-        let answer = PurchaseResponse::read(request.send().await).await;
-        assert_eq!(answer.label(), "response-too-large");
-        assert!(answer.is_silent() && !answer.is_final());
-        assert_eq!(answer.retry_pause(), None);
+        let response = PurchaseResponse::read(request.send().await).await;
+        assert_eq!(response.label(), "response-too-large");
+        assert!(response.is_silent() && !response.is_final());
+        assert_eq!(response.retry_pause(), None);
     }
 
     #[tokio::test]
     async fn a_refused_connection_is_not_a_timeout() {
         let client = service_kit::http_client();
         // Port 1 on loopback: nothing listens there.
-        let answer = PurchaseResponse::read(client.get("http://127.0.0.1:1/").send().await).await;
-        assert_eq!(answer.label(), "connection-refused");
-        assert!(answer.is_silent());
+        let response = PurchaseResponse::read(client.get("http://127.0.0.1:1/").send().await).await;
+        assert_eq!(response.label(), "connection-refused");
+        assert!(response.is_silent());
     }
 }
