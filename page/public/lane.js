@@ -2,6 +2,7 @@
 
 import { byId, make, say } from "./dom.js";
 import { easel } from "./explore/easel.js";
+import { isLost } from "./live.js";
 import { drawHall, seatBuyers } from "./pictures/hall.js";
 import { describe, lookOfRound, whyUnknown } from "./explore/rounds.js";
 import { LOCK_ALONE, halfOf, isSafe } from "./strategies.js";
@@ -117,7 +118,7 @@ export class Lane {
     const capacity = this.capacity || (planned.validity.valid ? Number(planned.value) : 0);
     const title = t(TITLES[this.strategy] ?? "With “{0}”", this.strategy);
     // The result waits until the last buyer is in the picture.
-    const result = this.shown === this.sales.size && { sold: (this.round?.result ?? this.round?.audit)?.sold, look: lookOfRound(this.round), cause: this.cause };
+    const result = this.shown === this.sales.size && { sold: (this.round?.result ?? this.round?.audit)?.sold, look: lookOfRound(this.round) || (isLost && this.eventId ? "unsure" : ""), cause: this.cause };
     // The answers count buyers only if each buyer clicks once.
     const soldOut = this.round?.request.clicks === 1 ? this.round.progress.outcomes["409 sold-out"] : 0;
     const sales = [...this.sales.values()].slice(0, this.shown);

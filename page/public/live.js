@@ -24,8 +24,12 @@ export function on(name, handler) {
   handlers.push([name, handler]);
 }
 
+/** Whether messages have stopped arriving, so that the page may be missing sales. */
+export let isLost = false;
+
 /** @param {import("./stream.js").Message} message */
 function deliver({ name, data }) {
+  isLost = name === "error";
   const value = data && JSON.parse(data);
   for (const [wanted, handler] of handlers) if (wanted === name) handler(value);
 }

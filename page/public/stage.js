@@ -7,12 +7,14 @@ import * as faults from "./faults.js";
 import { followInvitation, invitation } from "./invitation.js";
 import { drawPoll, showLab } from "./lab.js";
 import { Lane } from "./lane.js";
+import { on } from "./live.js";
 import * as buy from "./explore/buy.js";
 import * as distance from "./explore/distance.js";
+import { describeEmpty, dropForgotten, findForgotten } from "./explore/forgotten.js";
 import * as log from "./explore/log.js";
 import * as money from "./explore/money.js";
 import { dismiss, succeeded } from "./explore/notice.js";
-import { lookOfRound, play, readAudit } from "./explore/rounds.js";
+import { followStarts, lookOfRound, play, readAudit } from "./explore/rounds.js";
 import * as steps from "./explore/steps.js";
 import { LOCK_ALONE, forSeats, halfOf } from "./strategies.js";
 import { offerTour } from "./talk/race.js";
@@ -108,7 +110,10 @@ function showLane(lane, round, other) {
     const then = isRunning(other) && other.request.then;
     if (then && lanes[sideOf(then)] === lane) {
       if (lane.awaited !== other.id) lane.empty(then.strategy, other.request.capacity, other.id);
-    } else if (lane.eventId || lane.awaited) lane.empty(lane.strategy, 0);
+    } else {
+      if (lane.eventId || lane.awaited) lane.empty(lane.strategy, 0);
+      say(lane.status, describeEmpty());
+    }
     return;
   }
   if (lane.dismissed === round.event_id) return;
@@ -172,6 +177,8 @@ function receiveCleared(at) {
   const isNew = at && clearedAt !== undefined && at !== clearedAt;
   // A front door that has restarted does not know the time.
   clearedAt = at ?? clearedAt ?? null;
+  if (clearedAt) dropForgotten();
+  else findForgotten().then(showRounds);
   if (!isNew) return showRounds();
   restored.clear();
   history.replaceState(null, "");
@@ -289,6 +296,8 @@ export function start() {
   for (const name of ["click", "input"]) addEventListener(name, () => { hasInteracted = true; });
   restoreResult();
   followQuorum(showRounds);
+  followStarts(receiveRound);
+  for (const name of ["open", "error"]) on(name, () => lanes.forEach((lane) => lane.move()));
   followInvitation(showInvitation);
   addEventListener("resize", showTimeline);
   listen({ open: readRounds, cleared: receiveCleared, lab: receiveLab, round: receiveRound, sales: addSales });

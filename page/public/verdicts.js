@@ -59,6 +59,13 @@ export function lookOf(result) {
 }
 
 /**
+ * Whether an audit has all records, and no purchase is in progress. Otherwise its numbers may still grow.
+ * @type {(audit: Record<string, any>) => boolean}
+ */
+export const isComplete = ({ purchases, invariants }) =>
+  !purchases.pending && Object.values(invariants).every(({ verdict }) => verdict !== "unknown");
+
+/**
  * @typedef {{ strategy: string, charge_strategy?: string }} Protection
  * @typedef {object} Conditions
  * @property {number} capacity

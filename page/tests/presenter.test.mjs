@@ -81,6 +81,8 @@ test("a clicker and several tabs", (t) =>
             await press(page, "Show me the race");
             await button(notes, "Start the tour").waitFor();
             await shows(notes, "#say", /^Both halls/);
+            await notes.reload();
+            await shows(notes, "#say", /^Both halls/);
             await checkLayout(notes, "notes-race", [PROJECTOR]);
             await where.keyboard.press(key);
             await shows(notes, "#line", en[beat].frames[0].line);

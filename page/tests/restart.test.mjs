@@ -103,6 +103,15 @@ test("after a restart", (t) =>
       });
     }
 
+    await t.test("a reload during a sale keeps the part, and reads the records", async () => {
+      await play(page, "oversold");
+      const eventId = await startSale("oversold");
+      await page.reload();
+      await shows(page, "#line", /^This part was interrupted/);
+      await shop.call("DELETE", BANK);
+      await checkHalf(eventId, "sold");
+    });
+
     await t.test("a phone that was offline is counted when its order arrives", async () => {
       await play(page, "room", 1);
       await phone.route("**/v1/purchases", (route) => route.abort());
@@ -116,10 +125,27 @@ test("after a restart", (t) =>
       assert.equal((await shop.audit(eventId)).purchases.sold_out, 1);
     });
 
+    await t.test("Explore has no count without the shop, and points to what the shop forgot", async () => {
+      await shop.call("DELETE", "/v1/stage");
+      await shop.stop();
+      await shop.run();
+      await page.goto("/explore");
+      await shows(page, ".lane .status", Array(2).fill("Runs from before the restart are in “Audit”."));
+      await checkLayout(page, "restart-forgotten", [LAPTOP]);
+
+      await shop.call("PUT", BANK, { effect: "error=503" });
+      await page.click("#send-both");
+      await shows(page, ".lane .count", [0, "?"]);
+      shop.program.kill("SIGKILL");
+      await shop.ended;
+      await shows(page, ".lane .count", ["?", "?"]);
+      await shop.run();
+      await shows(page, ".lane .status", /^The shop restarted during this round.*\|Runs from before/);
+    });
+
     // services/last-ticket/tests/it/labs shows that a waiting lab sends these requests.
     await t.test("a lab that asks again gets its votes back", async () => {
       const lab = { id: 7, title: "Lab", question: "Who pays?", guesses: ["1. Ana", "2. Ben"] };
-      await page.goto("/explore");
       await shop.call("PUT", "/v1/lab", lab);
       await shows(phone, "h1", lab.question);
       await phone.click('[data-option="1"]');

@@ -21,7 +21,7 @@ import { onSubmit } from "./forms.js";
 import { readHistory } from "./history.js";
 import { dismiss, sayWhy, succeeded } from "./notice.js";
 import { colourOf, drawFigures, drawPromises, judge } from "./report.js";
-import { isComplete } from "./rounds.js";
+import { isComplete } from "../verdicts.js";
 
 /**
  * @typedef {import("./catalog.js").Event} Event

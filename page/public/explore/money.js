@@ -2,6 +2,7 @@
 
 import { ask } from "../api.js";
 import { say } from "../dom.js";
+import { describeEmpty } from "./forgotten.js";
 import { easel } from "./easel.js";
 import { drawCards } from "../pictures/cards.js";
 import { HALF } from "../pictures/half.js";
@@ -64,7 +65,7 @@ class Side {
     this.card.classList.toggle("in-progress", round?.status === "running");
     const result = round?.result;
     const broken = result?.double_charged ? t("Two clicks became two purchases.") : "";
-    const words = round ? describe(round, t("Every buyer pays once."), broken) : "";
+    const words = round ? describe(round, t("Every buyer pays once."), broken) : describeEmpty();
     say(find(".status", this.card), result ? `${words} ${t("Tickets sold: {0}.", result.sold)}` : words);
     this.showCards();
   }

@@ -4,7 +4,8 @@ import { figure, look, make } from "../dom.js";
 import { icon, picture, text } from "../pictures/draw.js";
 import { ifEnglish, t } from "../words.js";
 import { describeWrongStock, isOfRound } from "./catalog.js";
-import { describe, isComplete, lookOfRound } from "./rounds.js";
+import { isComplete } from "../verdicts.js";
+import { describe, lookOfRound } from "./rounds.js";
 
 /**
  * @typedef {Record<string, any>} Report the response to `GET /v1/audit/{event_id}`

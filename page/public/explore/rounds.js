@@ -3,7 +3,7 @@
 
 import { ask, slug } from "../api.js";
 import { isQuorumLost } from "../cluster.js";
-import { lookOf } from "../verdicts.js";
+import { isComplete, lookOf } from "../verdicts.js";
 import { sleep } from "../view.js";
 import { ifEnglish, t } from "../words.js";
 import { succeeded } from "./notice.js";
@@ -43,6 +43,14 @@ const PHASES = {
   done: "Running the audit…",
 };
 
+/** @type {(round: Round) => void} */
+let onStart = () => {};
+
+/** @param {typeof onStart} listener gets each round that this page starts, which its stream may miss */
+export function followStarts(listener) {
+  onStart = listener;
+}
+
 /**
  * Runs a round to its end, and the second one if `request.then` names one. The box office starts that, so a
  * reload does not lose it. Shows a failure in the notice, and returns the last response.
@@ -57,6 +65,7 @@ export async function play(request) {
     response.words = t("Nothing was sent, because another round was running. Press the button again.");
   }
   if (!succeeded(response)) return response;
+  onStart(response.body);
   let { id } = response.body;
   while (response.body?.status === "running" || response.body?.next || response.status === 0) {
     id = response.body?.next ?? id;
@@ -69,10 +78,6 @@ export async function play(request) {
   if (!response.ok) succeeded(response);
   return response;
 }
-
-/** @type {(audit: Record<string, any>) => boolean} The numbers of a "fail" may still grow. */
-export const isComplete = ({ purchases, invariants }) =>
-  !purchases.pending && Object.values(invariants).every(({ verdict }) => verdict !== "unknown");
 
 /**
  * Waits for the complete audit of a round that has ended without a result.

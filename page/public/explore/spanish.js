@@ -56,6 +56,7 @@ Object.assign(SPANISH, {
   "Buyers without a ticket or a refusal: {0}.": "Compradores sin boleto ni rechazo: {0}.",
   "The lock cluster has no quorum": "El clúster no tiene quórum",
   "The shop restarted during this round.": "La tienda se reinició durante esta ronda.",
+  "Runs from before the restart are in “Audit”.": "Lo anterior al reinicio está en «Auditoría».",
   "From an earlier round.": "De una ronda anterior.",
   "This strategy is not available.": "Esta estrategia no está disponible.",
   "Without a lock, the shop sold {0} tickets instead of {1}.":

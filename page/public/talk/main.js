@@ -11,6 +11,7 @@ import { PAGE, listen, setPage } from "./feed.js";
 import { onKey } from "./keys.js";
 import { Player } from "./player.js";
 import { showRace } from "./race.js";
+import { INTERRUPTED } from "./shop.js";
 import { drawSlide, drawStandby } from "./slide.js";
 import * as tabs from "./tabs.js";
 
@@ -137,9 +138,10 @@ function present(at) {
   lab = undefined;
   player = new Player(redraw);
   if (kept.visit) player.visit = kept.visit;
-  // After a reload or a visit to "Explore", the beat continues where it was, unless a move was interrupted.
-  // `open` ends what the kept visit has left behind.
-  if (kept.visit?.at === at && !kept.visit.isMoving) redraw();
+  if (player.visit.isMoving) Object.assign(player.visit, { isMoving: false, trouble: INTERRUPTED });
+  // After a reload or a visit to "Explore", the beat continues where it was. `open` ends what the kept visit
+  // has left behind.
+  if (kept.visit?.at === at) redraw();
   else player.open(at);
   adjustStream();
 }

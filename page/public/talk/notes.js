@@ -11,6 +11,7 @@ import { onKey } from "./keys.js";
  * @typedef {object} Message
  * @property {ReturnType<typeof import("./slide.js").drawSlide>} [slide] without it, the talk has left
  * @property {number} [startedAt]
+ * @property {string} [language] of a page without a slide
  * @property {boolean} [offersTour] whether the screen shows the result of "Show me the race"
  */
 
@@ -20,18 +21,19 @@ let last;
 
 /** @param {Message} message */
 function show(message) {
+  const { language = LANGUAGE } = message.slide ?? message;
+  if (language !== LANGUAGE) {
+    // Each further message would restart the navigation.
+    talks.close();
+    return location.replace(`?lang=${language}`);
+  }
   if (message.offersTour) return showRace();
   if (!message.slide) {
     find("#key").hidden = true;
     return say(find("#line"), t("The talk is not on the screen."));
   }
   last = message;
-  const { language, texts, picture } = message.slide;
-  if (language !== LANGUAGE) {
-    // Each further message would restart the navigation.
-    talks.close();
-    return location.replace(`?lang=${language}`);
-  }
+  const { texts, picture } = message.slide;
   for (const [selector, words] of Object.entries(texts)) say(find(selector), words);
   find("#key").hidden = !texts["#key span"];
   fill(find("#preview"), [new DOMParser().parseFromString(picture, "image/svg+xml").documentElement]);

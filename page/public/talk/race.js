@@ -3,8 +3,11 @@
 // The slide starts the rounds, and "Explore" only shows them. So no link and no reload can start a round.
 
 import { LOCK_ALONE, forSeats } from "../strategies.js";
+import { LANGUAGE } from "../words.js";
 import { commandOf } from "./keys.js";
 import { isTaken } from "./tabs.js";
+
+const TELL_NOTES_MS = 1000;
 
 /** @param {import("./shop.js").Shop} shop */
 export async function showRace(shop) {
@@ -22,7 +25,7 @@ export async function showRace(shop) {
 export function offerTour(saveResult) {
   const notes = new BroadcastChannel("talk");
   const isOffered = () => location.hash === "#race";
-  const tellNotes = () => isTaken() || notes.postMessage({ offersTour: isOffered() });
+  const tellNotes = () => isTaken() || notes.postMessage({ offersTour: isOffered(), language: LANGUAGE });
   /** @param {import("./keys.js").Command} [command] */
   const obey = (command) => {
     if (!isOffered() || (command !== "next" && command !== "back")) return false;
@@ -37,7 +40,12 @@ export function offerTour(saveResult) {
   // While another tab presents, the keys in the notes are meant for that tab.
   notes.addEventListener("message", ({ data }) => isTaken() || obey(data.command));
   addEventListener("hashchange", tellNotes);
+  // The notes may be opened or reloaded later.
+  const timer = setInterval(() => isOffered() && tellNotes(), TELL_NOTES_MS);
   // After Back, a kept page would obey the keys that it has missed.
-  addEventListener("pagehide", () => notes.close());
+  addEventListener("pagehide", () => {
+    clearInterval(timer);
+    notes.close();
+  });
   tellNotes();
 }

@@ -2,6 +2,7 @@
 // ends.
 
 import { ask, freshKey, slug } from "../api.js";
+import { isComplete } from "../verdicts.js";
 import { sleep } from "../view.js";
 import { PAGE } from "./feed.js";
 
@@ -40,13 +41,6 @@ export function expect(
 ) {
   if (!isTrue) throw new Trouble(otherwise);
 }
-
-/**
- * Whether an audit has all records, and no purchase is in progress.
- * @param {Audit} audit
- */
-export const isComplete = ({ purchases, invariants }) =>
-  !purchases.pending && Object.values(invariants).every(({ verdict }) => verdict !== "unknown");
 
 export class Shop {
   isLeft = false;

@@ -3,6 +3,7 @@
 import { drawPair } from "../../pictures/pair.js";
 import { drawMap } from "../../pictures/map.js";
 import { drawRetry } from "../../pictures/retry.js";
+import { isComplete } from "../../verdicts.js";
 import { feed } from "../feed.js";
 import { expect } from "../shop.js";
 
@@ -65,7 +66,12 @@ export const lostReply = {
   ],
   retryFrom: (frame) => frame,
   async reread(shop, { fresh, stable }) {
-    for (const payment of [fresh, stable]) if (payment && !payment.isJudged) await readCharges(shop, payment);
+    for (const payment of [fresh, stable]) {
+      if (!payment || payment.isJudged) continue;
+      if (isComplete(await shop.call("GET", `/v1/audit/${payment.eventId}`))) {
+        await readCharges(shop, payment);
+      }
+    }
   },
   draw({ fresh, stable }, _, isInterrupted) {
     /** @param {Payment} [payment] */

@@ -5,9 +5,10 @@ import { invitation } from "../../invitation.js";
 import { drawPair } from "../../pictures/pair.js";
 import { drawHall } from "../../pictures/hall.js";
 import { drawInvitationHalf } from "../../pictures/titles.js";
+import { isComplete } from "../../verdicts.js";
 import { t } from "../../words.js";
 import { feed } from "../feed.js";
-import { expect, isComplete } from "../shop.js";
+import { expect } from "../shop.js";
 
 /**
  * @typedef {import("../shop.js").Shop} Shop

@@ -6,10 +6,10 @@ import { drawGuess, drawMutexes } from "../../pictures/crowd.js";
 import { drawPair } from "../../pictures/pair.js";
 import { drawHall } from "../../pictures/hall.js";
 import { LOCK_ALONE } from "../../strategies.js";
-import { lookOf } from "../../verdicts.js";
+import { isComplete, lookOf } from "../../verdicts.js";
 import { t } from "../../words.js";
 import { feed } from "../feed.js";
-import { INTERRUPTED, expect, isComplete } from "../shop.js";
+import { INTERRUPTED, expect } from "../shop.js";
 
 /**
  * @typedef {import("../shop.js").Shop} Shop
