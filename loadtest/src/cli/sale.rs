@@ -20,7 +20,7 @@ Examples:
   loadtest sale --quick --charge-strategy none
   loadtest sale --script loadtest/scripts/steady.toml --strict
   loadtest sale --users 200 --increase-rate 20 --run-time 1m
-  loadtest sale --strategies atomic,raft --rate 100 --events 1 --seats 500
+  loadtest sale --strategies atomic,raft --rate 100 --events 1 --capacity 500
 
 Without --rate, users wait for responses (closed loop), so percentiles \
 understate a stall (coordinated omission). Add --threshold 'ticket_max<2s'.

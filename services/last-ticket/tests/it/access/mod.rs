@@ -1,4 +1,4 @@
-//! Who may reach the shop and its servers, and with which token.
+//! Access control: tokens, TLS, and what guests can reach.
 //!
 //! | file | what it tests |
 //! |---|---|
