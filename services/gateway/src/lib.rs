@@ -15,9 +15,11 @@ mod domain;
 mod http;
 mod store;
 
+use std::time::Duration;
+
 use database_ids::{Partners, Service};
 use service_db::Db;
-use service_kit::{Faults, HttpService, Running, Starting};
+use service_kit::{Faults, HttpService, Running, Starting, Tasks};
 use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
@@ -25,6 +27,9 @@ pub use store::MIGRATIONS;
 
 use crate::domain::ledger::Ledger;
 use crate::store::Store;
+
+/// How long the shutdown waits for calls whose callers have disconnected.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
 /// Starts a gateway: migrates its ledger and listens. It stops when `shutdown` is cancelled.
 ///
@@ -42,7 +47,9 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
 
     let faults = Faults::new(service.enable_faults, &http::FAULT_POINTS);
     let ledger = Ledger { store: Store::new(db.clone()) };
-    let state = http::AppState { ledger, faults: faults.clone(), slow_card_delay: late };
+    let tasks = Tasks::default();
+    let state =
+        http::AppState { ledger, tasks: tasks.clone(), faults: faults.clone(), slow_card_delay: late };
     let http = HttpService::new("gateway", &service.instance)
         .faults(faults)
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
@@ -51,5 +58,8 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
 
     let partner_watch = tokio::spawn(partners.watch(Vec::new(), shutdown.clone()).await);
     let running = service_kit::serve(listener, router, service.hosts, shutdown).also(partner_watch);
-    Ok(running.finally(async move { db.close().await }))
+    Ok(running.finally(async move {
+        tasks.drain(SHUTDOWN_GRACE).await;
+        db.close().await;
+    }))
 }

@@ -14,7 +14,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use service_kit::{ApiJson, ApiPath, Faults, Problem};
+use service_kit::{ApiJson, ApiPath, Faults, Problem, Tasks};
 use ticketing_types::audit::StoredIds;
 use ticketing_types::gateway::{
     Authorize, Capture, Captures, EntryKind, Ledger as LedgerView, LedgerEntry, LedgerLookup, Refund, Void,
@@ -43,6 +43,7 @@ const LOOKUP_REFERENCES_MAX: usize = 1000;
 #[derive(Debug, Clone)]
 pub(crate) struct AppState {
     pub(crate) ledger: Ledger,
+    pub(crate) tasks: Tasks,
     pub(crate) faults: Faults,
     pub(crate) slow_card_delay: Duration,
 }
@@ -198,9 +199,12 @@ async fn refund(
 async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<Response, Problem> {
     validate_idempotency_key(call.key())?;
 
-    let reference = call.reference().as_str();
+    let reference = call.reference().clone();
+    let reference = reference.as_str();
     state.faults.at(BEFORE_CHARGE, context).scope(reference).hit().await?;
-    let executed = state.ledger.execute(&call).await?;
+    // A caller that gives up during the commit must not keep its charge out of the log.
+    let ledger = state.ledger.clone();
+    let executed = state.tasks.finish(async move { ledger.execute(&call).await }).await?;
     // The entry is committed. If the response is lost now, the merchant does not know the outcome.
     state.faults.at(AFTER_CHARGE, context).scope(reference).hit().await?;
 
