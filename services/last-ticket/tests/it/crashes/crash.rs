@@ -49,8 +49,9 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
         .map(|index| Order { card: card(index), ..order(Strategy::Raft, "crash", index, &[(&event, 1)]) })
         .collect();
 
-    // Kill the shop in the middle of the burst.
-    let mut crowd = Crowd::start(&api.shop, orders.clone(), RetryPolicy::AfterStall);
+    // Kill the shop in the middle of the burst. On a busy machine, the burst itself can cause an election, so
+    // the buyers retry until there are sales.
+    let mut crowd = Crowd::start(&api.shop, orders.clone(), RetryPolicy::UntilFinal);
     crowd.wait_for_sales(sales_before_kill()).await;
     // A retry after the kill would look like an interrupted request.
     crowd.stop_retrying();
