@@ -192,7 +192,11 @@ test("the first click", (t) =>
         await phone.goto("/explore?lang=es#steps");
         await playSteps(phone, "AABBBBBAAA");
         await phone.locator("#steps .outcome").waitFor();
-        await isInSight(phone.locator("#steps :is(.picture, .actor button)"), 3);
+        await isInSight(phone.locator("#steps .actor button"), 2);
+        // At a readable size, the picture is longer than the screen. It must still fit its width.
+        const { x, width } = await phone.locator("#steps .picture").boundingBox();
+        assert(x >= 0 && x + width <= phone.viewportSize().width);
+        await shows(phone, "#steps .picture", /Ana.*Ben/);
         await fits(phone, "steps-es");
       });
 
