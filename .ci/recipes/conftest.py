@@ -20,7 +20,7 @@ from databases import MySQL, PostgreSQL, SQLite, wait_until
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
-def answers(address):
+def responds(address):
     with contextlib.suppress(pymysql.OperationalError), pymysql.connect(**address):
         return True
     return False
@@ -41,7 +41,7 @@ def server(install, start):
         options += ["--skip-networking", f"--socket={folder}/socket", f"--pid-file={folder}/pid"]
         with subprocess.Popen([start[0], *options, *start[1:]]) as process:
             try:
-                wait_until(lambda: process.poll() is not None or answers(address), f"{start[0]} answers")
+                wait_until(lambda: process.poll() is not None or responds(address), f"{start[0]} responds")
                 assert process.poll() is None, f"{start[0]} has ended"
                 yield address
             finally:

@@ -77,8 +77,8 @@ func keepAlive(session string) <-chan error {
 	return lost
 }
 
-// send sends a request to the leader, and returns the fencing token if the answer has one. Without an answer it
-// sends the same request again. That is safe: the ids in the request show the cluster that it is the same one.
+// send sends a request to the leader, and returns the fencing token if the response has one. Without a response,
+// it sends the same request again. That is safe: the ids in the request show the cluster that it is the same one.
 func send(method, path, body string, limit time.Duration) (uint64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -95,22 +95,22 @@ func send(method, path, body string, limit time.Duration) (uint64, error) {
 		response, err := client.Do(request)
 		node = nodes[try%len(nodes)]
 		if err == nil {
-			var answer struct {
+			var reply struct {
 				FencingToken uint64 `json:"fencing_token"`
 				Detail       string
 				Leader       struct {
 					ClientURL string `json:"client_url"`
 				}
 			}
-			_ = json.NewDecoder(response.Body).Decode(&answer) // some answers have no body
+			_ = json.NewDecoder(response.Body).Decode(&reply) // some responses have no body
 			response.Body.Close()
 			switch {
 			case response.StatusCode < 300:
-				return answer.FencingToken, nil
+				return reply.FencingToken, nil
 			case response.StatusCode == http.StatusMisdirectedRequest:
-				node = answer.Leader.ClientURL
+				node = reply.Leader.ClientURL
 			case response.StatusCode < 500:
-				return 0, fmt.Errorf("%s: %s", response.Status, answer.Detail)
+				return 0, fmt.Errorf("%s: %s", response.Status, reply.Detail)
 			}
 		}
 		time.Sleep(50 * time.Millisecond)

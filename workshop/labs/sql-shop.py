@@ -112,16 +112,16 @@ class Routes(BaseHTTPRequestHandler):
         self.server.purchases.append(purchase)
         serve(self.server.database, purchase)
         if purchase.error:
-            self.answer(500, {"error": "internal error"})
+            self.respond(500, {"error": "internal error"})
         elif purchase.ticket:
-            self.answer(201, {"id": purchase.ticket})
+            self.respond(201, {"id": purchase.ticket})
         else:
-            self.answer(409, {"error": "sold out"})
+            self.respond(409, {"error": "sold out"})
 
     def do_GET(self) -> None:
-        self.answer(200, count(self.server.database)[0])
+        self.respond(200, count(self.server.database)[0])
 
-    def answer(self, status: int, body: object) -> None:
+    def respond(self, status: int, body: object) -> None:
         self.send_response_only(status)
         self.send_header("Content-Type", "application/json")
         with suppress(ConnectionError):

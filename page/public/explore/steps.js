@@ -72,8 +72,8 @@ function enqueue(work) {
  * @param {object} body
  */
 async function send(method, path, body) {
-  const answer = await ask(method, path, { body });
-  if (succeeded(answer)) receive(answer.body);
+  const response = await ask(method, path, { body });
+  if (succeeded(response)) receive(response.body);
 }
 
 const reset = () => send("PUT", `/v1/scene?page=${PAGE}`, chosen());

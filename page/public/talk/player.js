@@ -34,7 +34,7 @@ export class Player {
   mayPresent = true;
   /** @type {{ trouble?: string } | undefined} The visitor has chosen a way out of the talk. */
   leaving;
-  /** @type {string[] | undefined} What the shop offers, once it has answered. */
+  /** @type {string[] | undefined} What the shop offers, once it has responded. */
   #strategies;
   #shop;
   /**

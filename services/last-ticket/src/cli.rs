@@ -121,7 +121,7 @@ pub(crate) enum Command {
     Lab(LabArgs),
     /// Fix a race in your own program, in any language
     ///
-    /// A judge tests your program by interleaving its calls in different orders.
+    /// The exercise judge tests your program by interleaving its calls in different orders.
     Exercise(exercises::ExerciseArgs),
     /// One service.
     #[command(flatten)]

@@ -42,7 +42,7 @@ pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::R
 
     let old_leader = current_leader(harness).await?;
     let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
-    let mut rows = vec![vec![harness.text(BUYER), harness.text(ANSWER), harness.text(TIME)]];
+    let mut rows = vec![vec![harness.text(BUYER), harness.text(RESPONSE), harness.text(TIME)]];
     let mut all_served = true;
     for buyer in 1..=BUYERS {
         if buyer == FIRST_BUYER_AFTER_CUT {
@@ -175,7 +175,7 @@ async fn sell_without_majority(harness: &Harness) -> anyhow::Result<(Vec<Vec<Str
     let sold_after_retry = harness.audit_at_rest(&plan).await?.sold;
 
     let rows = vec![
-        vec![String::new(), harness.text(ANSWER), harness.text(SOLD_SO_FAR)],
+        vec![String::new(), harness.text(RESPONSE), harness.text(SOLD_SO_FAR)],
         vec![harness.text(CONDITION), harness.outcome(&ana), sold_after_ana.to_string()],
         vec![harness.text(BEN_LOCKS), harness.outcome(&ben), sold_after_ben.to_string()],
         vec![harness.text(RECONNECTED), String::new(), sold_after_reconnect.to_string()],

@@ -210,7 +210,7 @@ impl Harness {
         if response.is_completed() {
             self.text(words::TICKET)
         } else if response.is_silent() {
-            self.text(words::NO_ANSWER)
+            self.text(words::NO_RESPONSE)
         } else if response.is_sold_out() {
             self.text(words::SOLD_OUT)
         } else {

@@ -105,7 +105,7 @@ words! {
         "La venta con un bloqueo para todos los eventos no fue la más lenta. Otro trabajo en esta \
          computadora puede ocultar la diferencia.";
     NOT_RECOVERED:
-        "Right after the crash, Ana should have had no answer and no ticket, and later one ticket and one \
+        "Right after the crash, Ana should have had no response and no ticket, and later one ticket and one \
          charge. The table differs from that.",
         "Justo tras la caída, Ana no debía tener respuesta ni boleto, y después debía tener un boleto y un \
          cobro. La tabla muestra otra cosa.";

@@ -59,7 +59,7 @@ pub(crate) async fn double_click(harness: &Harness) -> anyhow::Result<RightGuess
 
 /// Lab 6: the card is charged and the reply is lost. Only the idempotency key prevents a second charge.
 pub(crate) async fn reply_lost(harness: &Harness) -> anyhow::Result<RightGuess> {
-    let mut rows = vec![vec![String::new(), harness.text(ANSWER), harness.text(CHARGES)]];
+    let mut rows = vec![vec![String::new(), harness.text(RESPONSE), harness.text(CHARGES)]];
     let mut results = Vec::new();
     for (name, key) in [(FRESH_KEY, PaymentKey::Fresh), (STABLE_KEY, PaymentKey::Stable)] {
         let plan = harness.create_event(Strategy::Raft, 1).await?;
@@ -115,7 +115,7 @@ pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
         vec![name, response, audit.sold.to_string(), charges(audit).to_string()]
     };
     let rows = [
-        vec![String::new(), harness.text(ANSWER), harness.text(TICKETS), harness.text(CHARGES)],
+        vec![String::new(), harness.text(RESPONSE), harness.text(TICKETS), harness.text(CHARGES)],
         row(harness.text(CRASHED), harness.outcome(&response), &after_crash),
         row(
             format!("{} {}", format_duration(recovery_time), harness.text(LATER)),

@@ -181,7 +181,7 @@ fn refused_by(steps: &Steps) -> Text {
     }
 }
 
-/// Returns a table with a column for each buyer, as the judge of the exercises prints it.
+/// Returns a table with a column for each buyer, as the exercise judge prints it.
 fn timeline(steps: &Steps, localize: impl Fn(Text) -> String) -> Vec<Vec<String>> {
     let mut lines = Vec::new();
     let mut tokens = [localize(UNKNOWN), localize(UNKNOWN)];

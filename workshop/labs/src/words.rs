@@ -40,7 +40,7 @@ words! {
     CANNOT_RUN: "The lab could not run:", "El laboratorio no pudo ejecutarse:";
     NO_LAB: "there is no lab", "no existe el laboratorio";
     ALL_LABS: "lists all labs", "muestra todos";
-    NO_SHOP: "no shop answers there. Start one with `last-ticket`, or leave out --target",
+    NO_SHOP: "no shop responds there. Start one with `last-ticket`, or leave out --target",
         "ahí no responde ninguna tienda. Inicia una con `last-ticket`, o quita --target";
     NO_FAULTS: "this shop was started without faults, which the labs need",
         "esta tienda se inició sin los fallos simulados que necesitan los laboratorios";
@@ -60,7 +60,7 @@ words! {
     REFUSED_BY: "refused by", "lo rechaza";
     CHARGES: "charges", "cobros";
     BUYER: "buyer", "comprador";
-    ANSWER: "answer", "respuesta";
+    RESPONSE: "response", "respuesta";
     BUYERS_SERVED: "buyers served", "atendidos";
     TIME: "time", "tiempo";
     NEXT_WAITS: "the next one waits", "el siguiente espera";
@@ -105,7 +105,7 @@ words! {
     // Outcomes and steps
     TICKET: "ticket", "boleto";
     SOLD_OUT: "sold out", "agotado";
-    NO_ANSWER: "no answer", "sin respuesta";
+    NO_RESPONSE: "no response", "sin respuesta";
     READS: "reads", "lee";
     WRITES: "writes", "escribe";
     NOTHING: "nothing", "nada";

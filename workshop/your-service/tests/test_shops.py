@@ -248,7 +248,7 @@ class ShopTests(WithShop):
         self.resume_and_see_the_refusal(old, token)
         self.assertEqual(old.result()[0], 409)
 
-    def test_a_purchase_that_gets_no_lock_is_answered_with_503(self):
+    def test_a_purchase_that_gets_no_lock_gets_503(self):
         self.env["LOCK_CLIENT_TOKEN"] = "wrong"
         self.open_shop(1)
         self.assertEqual(self.buy(1, "ana")[0], 503)

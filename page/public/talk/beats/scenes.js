@@ -68,7 +68,7 @@ class Director {
   }
 
   /**
-   * Runs a purchase up to this step, or to its answer.
+   * Runs a purchase up to this step, or to its response.
    * @param {0 | 1} buyer
    * @param {number} last
    */

@@ -9,7 +9,7 @@ words! {
          seat is left, and Redis and Raft get these steps:\n\
          1. In some sales, all links between the lock servers are cut.\n\
          2. Ana asks for the lock, once.\n\
-         3. When she has her answer, the leader fails, and a follower takes over. Raft's followers can now \
+         3. When she has her response, the leader fails, and a follower takes over. Raft's followers can now \
          reach each other.\n\
          4. Ben asks for the lock, before Ana has written. Then each holder who saw the seat free writes.\n\
          The database accepts every write. Please wait …",

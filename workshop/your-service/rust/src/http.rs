@@ -96,7 +96,7 @@ fn counts_response(Counts { sold, free }: Counts) -> JsonResponse {
 
 /// Never says "failed": a commit may have succeeded, or an earlier request with the same key.
 fn outcome_unknown(cause: impl Display) -> JsonResponse {
-    eprintln!("answered 503: {cause}");
+    eprintln!("responded with 503: {cause}");
     error(StatusCode::SERVICE_UNAVAILABLE, "the outcome is not known; send the same request again")
 }
 

@@ -250,9 +250,9 @@ fn log_response(response: &Response, latency: Duration, span: &Span) {
     // 503 is expected under overload, so only the other server errors deserve a warning.
     let is_unexpected = status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE;
     if is_unexpected {
-        tracing::warn!(status = status.as_u16(), problem = slug, "answered");
+        tracing::warn!(status = status.as_u16(), problem = slug, "responded");
     } else {
-        tracing::debug!(problem = slug, "answered");
+        tracing::debug!(problem = slug, "responded");
     }
 }
 

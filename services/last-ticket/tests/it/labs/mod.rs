@@ -324,7 +324,7 @@ fn lab_6_charges_twice_without_a_stable_key() {
 #[ignore = "slow"]
 fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
     let printed = run_to_success(&["7"]);
-    assert!(printed.contains("no answer 1 the members reconnect 2 Ben tries again ticket 2"));
+    assert!(printed.contains("no response 1 the members reconnect 2 Ben tries again ticket 2"));
     assert!(printed.contains("The right answer is C: only the one with the condition."));
     assert!(printed.contains("paid calls lock and check, all at once 20 20 "), "{printed}");
     assert!(printed.contains("check only, one by one 20 20 "), "{printed}");
@@ -461,7 +461,7 @@ fn a_lab_reports_an_unreachable_target_without_its_password() {
     let output = run_lab(&["1", "--no-pause", "--target", &format!("http://me:hunter2@127.0.0.1:{port}")]);
     assert_eq!(output.status.code(), Some(EXIT_COULD_NOT_RUN));
     let printed = String::from_utf8_lossy(&output.stderr);
-    assert!(printed.contains("no shop answers there"), "{printed}");
+    assert!(printed.contains("no shop responds there"), "{printed}");
     assert!(!printed.contains("hunter2"), "{printed}");
     assert!(output.stdout.is_empty(), "the lab must fail before its question: {output:?}");
 }
