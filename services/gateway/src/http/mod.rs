@@ -43,6 +43,7 @@ const LOOKUP_REFERENCES_MAX: usize = 1000;
 #[derive(Debug, Clone)]
 pub(crate) struct AppState {
     pub(crate) ledger: Ledger,
+    /// Finishes each ledger write, so that a charge is logged even if its caller disconnects.
     pub(crate) tasks: Tasks,
     pub(crate) faults: Faults,
     pub(crate) slow_card_delay: Duration,
@@ -144,7 +145,9 @@ async fn capture_many(
     let references: Vec<_> = calls.iter().map(|call| call.reference.clone()).collect();
     let scopes = || references.iter().map(|id| id.as_str());
     state.faults.hit_all(BEFORE_CHARGE, &context, scopes()).await?;
-    let entries = state.ledger.capture_many(calls).await.map_err(database_error)?;
+    let ledger = state.ledger.clone();
+    let captured = state.tasks.finish(async move { ledger.capture_many(calls).await });
+    let entries = captured.await.map_err(database_error)?;
     state.faults.hit_all(AFTER_CHARGE, &context, scopes()).await?;
     Ok(Json(entries.into_iter().map(LedgerEntry::from).collect()))
 }
@@ -202,7 +205,6 @@ async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<
     let reference = call.reference().clone();
     let reference = reference.as_str();
     state.faults.at(BEFORE_CHARGE, context).scope(reference).hit().await?;
-    // A caller that gives up during the commit must not keep its charge out of the log.
     let ledger = state.ledger.clone();
     let executed = state.tasks.finish(async move { ledger.execute(&call).await }).await?;
     // The entry is committed. If the response is lost now, the merchant does not know the outcome.

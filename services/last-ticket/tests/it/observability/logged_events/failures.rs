@@ -1,5 +1,7 @@
 //! Log lines stay true when a write, a call or the program itself fails.
 
+use std::time::Duration;
+
 use sqlx::Connection as _;
 use sqlx_sqlite::SqliteConnection;
 use testkit::Breakpoint;
@@ -16,6 +18,44 @@ impl ShopLog {
     async fn execute(&self, service: &str, sql: &'static str) {
         sqlx::raw_sql(sql).execute(&mut self.connect(service).await).await.unwrap();
     }
+
+    /// Sends a call to the gateway, and disconnects while its write waits for the database. Repeats that
+    /// until the call has taken effect, because a slow gateway may not have begun it.
+    async fn abandon_gateway_call(&self, api: &ApiClient, path: &str, body: &Value, key: &str) {
+        let mut db = self.connect("gateway").await;
+        eventually(DEADLINE, "the abandoned call's ledger entry", async || {
+            sqlx::raw_sql("begin immediate").execute(&mut db).await.unwrap();
+            let call = api.request_on(api.ports().gateway, Method::POST, path).json(body);
+            _ = call.timeout(Duration::from_millis(300)).send().await;
+            sqlx::raw_sql("rollback").execute(&mut db).await.unwrap();
+
+            let entry = sqlx::query("select 1 from entry where merchant_key = $1").bind(key);
+            entry.fetch_optional(&mut db).await.unwrap()
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn the_gateway_logs_a_second_charge_whose_caller_has_disconnected() {
+    let (mut log, api) = ShopLog::start("").await;
+    let amount = json!({ "amount_minor": 500, "currency": "EUR" });
+    let authorize = |key| json!({ "key": key, "reference": "p", "card": "card_ok", "amount": amount });
+    let capture = |key, id| json!({ "key": key, "reference": "p", "authorization_id": id, "amount": amount });
+    let call = async |path, body| {
+        send_retrying(api.request_on(api.ports().gateway, Method::POST, path).json(&body)).await.body
+    };
+    let first = call("/v1/authorizations", authorize("a1")).await;
+    call("/v1/captures", capture("c1", &first["id"])).await;
+
+    log.abandon_gateway_call(&api, "/v1/authorizations", &authorize("a2"), "a2").await;
+    log.wait_for("gateway", json!({ "message": "card authorized again for the same payment" })).await;
+
+    let second = call("/v1/authorizations", authorize("a2")).await;
+    let batch = json!({ "captures": [capture("c2", &second["id"])] });
+    log.abandon_gateway_call(&api, "/v1/captures/many", &batch, "c2").await;
+    log.wait_for("gateway", json!({ "message": "money captured again for the same payment" })).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
