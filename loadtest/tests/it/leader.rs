@@ -128,7 +128,7 @@ async fn a_session_that_ends_during_the_election_leaves_the_held_lock_untested()
     let args = format!("compare --experiments leader-fails --target {proxy}");
     let (status, output) = loadtest(&args, dir.path()).await;
 
-    assert_eq!(status, Some(exit::OK));
+    assert_eq!(status, Some(exit::OK), "{output}");
     assert!(has_phrase(&output, "untested (the lock's leader fails, with lock alone)"), "{output}");
 }
 

@@ -11,7 +11,7 @@ use testkit::{DEADLINE, StallWatch};
 use ticketing_types::{Card, Strategy};
 
 use crate::support::client::assert_audit_passes;
-use crate::support::crowd::{assert_allowed, outcomes};
+use crate::support::crowd::{LOCK_UNAVAILABLE, assert_allowed, assert_retries_are_excused, outcomes};
 use crate::support::{ApiClient, Crowd, RetryPolicy, free_ports, order, program};
 
 fn capacity() -> u32 {
@@ -26,6 +26,8 @@ fn sales_before_kill() -> u64 {
     if testkit::is_thorough() { 15 } else { 5 }
 }
 
+/// What a buyer can get during an election. On a busy machine, the burst itself can provoke one.
+const DURING_ELECTION: [&str; 2] = [LOCK_UNAVAILABLE, "503 outcome-unknown"];
 /// Sales that fit on the small disk.
 const FIRST_SALES: usize = 3;
 /// The shop's default time for which it holds a purchase's seats.
@@ -49,8 +51,8 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
         .map(|index| Order { card: card(index), ..order(Strategy::Raft, "crash", index, &[(&event, 1)]) })
         .collect();
 
-    // Kill the shop in the middle of the burst. On a busy machine, the burst itself can cause an election, so
-    // the buyers retry until there are sales.
+    // Kill the shop in the middle of the burst.
+    let stall_watch = StallWatch::start();
     let mut crowd = Crowd::start(&api.shop, orders.clone(), RetryPolicy::UntilFinal);
     crowd.wait_for_sales(sales_before_kill()).await;
     // A retry after the kill would look like an interrupted request.
@@ -58,7 +60,10 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     program.kill().await;
     let first_attempts = crowd.records().await;
     eprintln!("killed: {:?}", outcomes(&first_attempts));
-    assert!(first_attempts.iter().any(|record| record.response.is_silent()), "the kill interrupts a request");
+    let (interrupted, responded): (Vec<_>, Vec<_>) =
+        first_attempts.iter().cloned().partition(|record| record.response.is_silent());
+    assert!(!interrupted.is_empty(), "the kill interrupts a request");
+    assert_retries_are_excused(&responded, &DURING_ELECTION, &stall_watch);
 
     let restarted_at = Instant::now();
     let mut program = program::start(dir.path(), &ports).await;
@@ -74,10 +79,8 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     assert_sales_are_durable(&api, &first_attempts, sales_before_kill()).await;
 
     // Buyers who got no response retry with the same key, and get no second ticket.
-    let without_response = first_attempts.iter().filter(|record| record.response.is_silent());
-    let orders_without_response =
-        without_response.map(|record| orders[record.index as usize].clone()).collect();
-    let retried = Crowd::start(&api.shop, orders_without_response, RetryPolicy::UntilFinal).records().await;
+    let interrupted_orders = interrupted.iter().map(|record| orders[record.index as usize].clone()).collect();
+    let retried = Crowd::start(&api.shop, interrupted_orders, RetryPolicy::UntilFinal).records().await;
     assert_allowed(&retried);
 
     // Seats of declined cards are available again; none is lost.
