@@ -25,6 +25,9 @@ const LOST = {
   es: ["Se perdió la conexión con la tienda durante este paso.", "Reintentar"],
 };
 
+const looksOfHalls = (page) =>
+  page.locator("#picture .half").evaluateAll((halves) => halves.map((half) => half.dataset.look));
+
 test("mishaps of the talk", (t) =>
   withShop(async ({ shop, visit }) => {
     const page = await visit(`/#token=${shop.token}`);
@@ -102,6 +105,26 @@ test("mishaps of the talk", (t) =>
       await page.unroute("**/v1/rounds");
     });
 
+    await t.test("only the hall with the lock can pass, and only after a race", async () => {
+      const sellTo = async (buyers) => {
+        await page.keyboard.press("ArrowRight");
+        const eventId = await shop.newestEvent();
+        // With the lock, the second purchase is rejected.
+        await Promise.allSettled(Array.from({ length: buyers }, () => shop.buy(eventId)));
+        return settled(page);
+      };
+      await play(page, "room", 1);
+      assert.match((await sellTo(1)).line, /^Only one phone/);
+      assert.equal((await looksOfHalls(page))[0], "unsure");
+      await checkLayout(page, "talk-room-alone", [PROJECTOR]);
+
+      await pressKey(page);
+      await sellTo(2);
+      await pressKey(page);
+      await sellTo(2);
+      assert.deepEqual(await looksOfHalls(page), ["bad", "good"]);
+    });
+
     await t.test(
       "the room's tickets are counted when it has bought, and one buyer does not prove the lock",
       async () => {
@@ -113,6 +136,7 @@ test("mishaps of the talk", (t) =>
           await settled(page);
         }
         assert.match((await settled(page)).line, /^Only one phone/);
+        assert.deepEqual(await looksOfHalls(page), ["bad", "unsure"]);
         assert.equal((await pressKey(page)).frame, 3, "another try keeps the first sale");
         await shop.call("DELETE", "/v1/stage");
         await shows(page, "#line", /^This part was interrupted/);

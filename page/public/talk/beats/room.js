@@ -49,12 +49,15 @@ function note(side, { sold, purchases, verdict }) {
   Object.assign(side, { sold, soldOut: purchases.sold_out, verdict });
 }
 
-/** @type {(title: string, side: Side | undefined, isInterrupted: boolean) => SVGElement} */
-function hall(title, { eventId, isCounted, sold, soldOut, verdict } = {}, isInterrupted) {
+/** @type {(side: Side | undefined, hall: { hasLock: boolean, isInterrupted: boolean }) => SVGElement} */
+function hall({ eventId, isCounted, sold, soldOut, verdict } = {}, { hasLock, isInterrupted }) {
+  const title = t(hasLock ? "With the lock" : "Without the lock");
   const sale = { title, eventId, capacity: 1, sales: feed.salesOf(eventId) };
   if (!isCounted && !(eventId && isInterrupted)) return drawHall(sale);
-  // A sale that was interrupted before its count may not have had a race.
-  const look = verdict === "fail" ? "bad" : isCounted ? "good" : "unsure";
+  // Without the lock, a clean audit only means that the buyers did not overlap. The lock is tested only if a
+  // second buyer was rejected, and the sale was not interrupted before its count.
+  const hasPassed = hasLock && isCounted && verdict === "pass" && soldOut;
+  const look = verdict === "fail" ? "bad" : hasPassed ? "good" : "unsure";
   return drawHall({ ...sale, sold, soldOut, look });
 }
 
@@ -88,9 +91,9 @@ export const room = {
   },
   draw: ({ weak, safe }, _, isInterrupted) =>
     drawPair(
-      hall(t("Without the lock"), weak, isInterrupted),
+      hall(weak, { hasLock: false, isInterrupted }),
       !weak?.isCounted && !safe && invitation.isReachable
         ? drawInvitationHalf(invitation, feed.audience.phones)
-        : hall(t("With the lock"), safe, isInterrupted),
+        : hall(safe, { hasLock: true, isInterrupted }),
     ),
 };
