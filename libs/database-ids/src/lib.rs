@@ -1,8 +1,8 @@
 //! Keeps a shop from selling unless its four databases belong together (decision 0037).
 //!
-//! A database that is new beside the others has forgotten its sales, so a retry would be charged again, or a
-//! seat sold again. So would an older copy, and two instances of one service on different databases. To
-//! detect all three:
+//! If one database is replaced with an empty one, its service loses all record of earlier sales, so a retry
+//! would be charged again, or a seat sold again. The same can happen with an older copy, or with two
+//! instances of one service on different databases. To detect all three:
 //!
 //! 1. Each database has a random id, such as `checkout-3f9a0c61d2e4`.
 //! 2. A service's *partners* are the services that it calls, or that call it. Before an instance first

@@ -1,4 +1,4 @@
-//! The public port's access policy: who may call each route of the box office.
+//! The public port's access policy: which callers are authorized for each route of the box office.
 //!
 //! The *presenter* is the person who controls the shop, and proves that with a secret token. If the shop has
 //! no token, any direct call from this machine is the presenter's. Everyone else is a *guest*.
@@ -14,7 +14,7 @@ use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 use crate::public_url::is_loopback;
 
-/// Who may call a route.
+/// The callers that are authorized for a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Anyone,
@@ -24,7 +24,7 @@ pub(crate) enum Caller {
 
 use Caller::{Anyone, Presenter};
 
-/// The routes behind the authorization layer: method, path pattern, and who may call it.
+/// The routes behind the authorization layer: method, path pattern, and authorized callers.
 static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/v1/events", Anyone),
     (Method::POST, "/v1/events", Presenter),
@@ -78,7 +78,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::PUT, "/v1/breakpoints/{name}", Presenter),
 ];
 
-/// Returns who may send this request. `path` is the matched route's pattern.
+/// Returns the callers that are authorized for this request. `path` is the matched route's pattern.
 pub(crate) fn allowed_caller(method: &Method, path: &str, headers: &HeaderMap) -> Caller {
     let method = if method == Method::HEAD { &Method::GET } else { method };
     let is_open = ROUTES.iter().any(|(route_method, route_path, caller)| {
@@ -133,7 +133,7 @@ mod tests {
             allowed_caller(&Method::POST, "/v1/purchases", &headers)
         };
 
-        // (header, value, who may send it)
+        // (header, value, authorized callers)
         let cases = [
             (LOCK_STRATEGY, "raft", Anyone),
             (LOCK_STRATEGY, "optimistic", Anyone),

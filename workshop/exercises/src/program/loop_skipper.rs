@@ -2,8 +2,8 @@
 //! loops.
 //!
 //! The search follows a loop for [`REPEATS_MAX`] iterations. If a loop gives up after 100, this module
-//! responds to 80 of its middle iterations by repeating the previous replies. The search then sees a loop of
-//! 20 iterations, and explores what follows it.
+//! repeats the previous replies for 80 of its middle iterations. The search then sees a loop of 20
+//! iterations, and explores what follows it.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) struct LoopSkipper {
     skips_per_loop: usize,
     /// The calls and replies of the iteration that is being repeated.
     iteration: Vec<(Call, Reply)>,
-    /// The number of calls responded to so far in the latest skip.
+    /// How many calls the latest skip has covered so far.
     skipped_calls: usize,
     /// The number of calls at which that skip ends.
     skipped_calls_max: usize,

@@ -19,7 +19,7 @@ const DEAD_TTL: Duration = Duration::from_secs(3);
 const LIVE_TTL: Duration = Duration::from_secs(30);
 const HOUR_S: i64 = 3_600;
 
-/// The simulation's `no_wall_clock_is_read` checks the same in the source code.
+/// The simulation's `only_a_restore_reads_the_wall_clock` checks the same in the source code.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_one() {

@@ -22,7 +22,7 @@ use crate::support::{AllInOne, order};
 
 const TOKEN: &str = "what-the-presenter-knows";
 
-/// Who may call a route through the public port.
+/// The callers that are authorized for a route of the public port.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Caller {
     Anyone,
@@ -174,7 +174,7 @@ impl PublicPort {
         (response.status().as_u16(), served_by.to_owned())
     }
 
-    /// Probes who may call a route. Retries inconclusive box office errors, such as "not ready".
+    /// Probes a route's authorization. Retries inconclusive box office errors, such as "not ready".
     async fn caller(&self, service: &str, method: &str, path: &str) -> Caller {
         let path = fill_parameters(path, || "x".to_owned());
         eventually(DEADLINE, &format!("the callers of {method} {path} to be known"), async || {
