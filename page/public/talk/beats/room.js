@@ -58,7 +58,7 @@ function hall({ eventId, isCounted, sold, soldOut, verdict } = {}, { hasLock, is
   // second buyer was rejected, and the sale was not interrupted before its count.
   const hasPassed = hasLock && isCounted && verdict === "pass" && soldOut;
   const look = verdict === "fail" ? "bad" : hasPassed ? "good" : "unsure";
-  return drawHall({ ...sale, sold, soldOut, look });
+  return drawHall({ ...sale, sold, soldOut, look, isSafe: isCounted && verdict === "pass" });
 }
 
 /** @type {import("./index.js").Play<{ weak?: Side, safe?: Side }>} */
