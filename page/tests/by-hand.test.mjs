@@ -397,6 +397,8 @@ test("buying by hand, the locks and the audit", (t) =>
       await page.locator("#buy-again").evaluate((again) => [again.click(), again.click()]);
       await page.click("#buy-again", { clickCount: 3 });
       assert.equal(await countOrders(), before + 2);
+      // Otherwise, "Buy" would rightly repeat an unresolved order in the next test.
+      await shows(page, "#responses .status", /^(20. · bought\|?){3}$/);
 
       await page.click("#create-box summary");
       const count = await page.evaluate(() => {
