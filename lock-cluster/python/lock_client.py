@@ -45,7 +45,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeVar, cast
 from urllib.parse import urlsplit
 
-__version__ = "0.16.0"
+__version__ = "0.17.0"
 
 SESSIONS_PER_LOCK = 2  # of one client: the holder, and the next waiter
 RESPONSE_BYTES_MAX = 65536
