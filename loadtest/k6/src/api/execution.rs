@@ -5,7 +5,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::UNIX_EPOCH;
 
-use rquickjs::{Object, Result, Value};
+use rquickjs::{Function, Object, Result, Value};
 
 use super::call::{Call, Functions, tag};
 use crate::failure::Exit;
@@ -98,13 +98,10 @@ fn fail<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 /// `(target, name)`, followed by the value for `set`.
 fn tags<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let traps = call.object(&[
-        ("get", |call| {
-            if !call.arg(1).is_string() {
-                return call.to_js(());
-            }
-            let name = call.text(1)?;
-            call.to_js(call.vu.tags.borrow().get(&name))
-        }),
+        ("get", |call| read_tags(call, "get")),
+        ("has", |call| read_tags(call, "has")),
+        ("ownKeys", |call| read_tags(call, "ownKeys")),
+        ("getOwnPropertyDescriptor", |call| read_tags(call, "getOwnPropertyDescriptor")),
         ("set", |call| {
             let (name, value) = tag(call.text(1)?, &call.arg(2))?;
             call.vu.tags.borrow_mut().insert(name, value);
@@ -116,8 +113,15 @@ fn tags<'js>(call: &Call<'js>) -> Result<Value<'js>> {
             call.to_js(true)
         }),
     ])?;
-    let tags = vu(call)?.tags.borrow().clone();
-    call.proxy(tags, traps)
+    vu(call)?;
+    call.proxy(Object::new(call.ctx.clone())?, traps)
+}
+
+/// Runs a reading trap on a plain object with the current tags, which also inherits `toString` and the like.
+fn read_tags<'js>(call: &Call<'js>, trap: &str) -> Result<Value<'js>> {
+    let tags = call.to_js(call.vu.tags.borrow().clone())?;
+    let reflect: Function = call.ctx.globals().get::<_, Object>("Reflect")?.get(trap)?;
+    reflect.call((tags, call.arg(1)))
 }
 
 /// Returns the calling VU. Throws in the script's init code.

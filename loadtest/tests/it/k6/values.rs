@@ -125,6 +125,12 @@ async fn forms_shared_arrays_and_the_console_convert_values_in_the_same_way() {
 }
 
 #[tokio::test]
+async fn each_object_of_the_api_converts_to_text_in_the_same_way() {
+    let lines = run_both_on_file("objects.js").await;
+    assert!(lines.contains(r#"tags in a template: "[object Object]""#), "{lines}");
+}
+
+#[tokio::test]
 async fn hashes_and_hmacs_are_the_same() {
     let lines = run_both_on_file("hashes.js").await;
     // A test vector from RFC 1320.
