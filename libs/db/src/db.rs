@@ -16,7 +16,7 @@ use crate::{
     errors::{commit_error, is_retryable, is_write_rejection, timed_out},
     interception::{Interception, WriteFault},
     pool::__in_time,
-    postgres::{self, PostgresDb},
+    postgres::{self, PostgresDb, ServerWait},
     sqlite::SqliteDb,
     tx::{self, Ended, Tx},
     work::Work,
@@ -74,16 +74,14 @@ impl Db {
         result.with_context(|| open_error_context(url))
     }
 
-    /// Waits until the PostgreSQL server at `url` is running, and logs why it waits. Fails if the
-    /// URL is malformed, or if an attempt fails after `limit` has passed.
-    ///
-    /// A server that rejects the login is running, too: [`Db::connect`] then reports that error.
-    pub async fn wait_for_server(url: &str, limit: Duration) -> anyhow::Result<()> {
+    /// Begins to wait for the server at `url`, for at most `limit` in total. Returns `None` for SQLite, which
+    /// has no server. Fails if the URL is malformed.
+    pub fn server_wait(url: &str, limit: Duration) -> anyhow::Result<Option<ServerWait>> {
         let url = &with_scheme_if_server(url.trim());
         match engine_of(url)? {
-            Engine::Sqlite => Ok(()),
+            Engine::Sqlite => Ok(None),
             Engine::Postgres => {
-                postgres::wait_for_server(url, limit).await.with_context(|| open_error_context(url))
+                ServerWait::new(url, limit).map(Some).with_context(|| open_error_context(url))
             }
         }
     }

@@ -1,7 +1,8 @@
 //! The commands that run one instance of one service, such as `last-ticket inventory`.
 //!
 //! An instance waits for its database, starts its member of the lock cluster if it hosts one, and
-//! then starts the service. The member stops last, because the service needs locks until it ends.
+//! then starts the service. If PostgreSQL is lost during those steps, it repeats them. The member stops
+//! last, because the service needs locks until it ends.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::public_access::{PublicAccess, random_secret};
 use crate::welcome;
 
 /// One instance of one service.
-#[derive(Debug, clap::Subcommand)]
+#[derive(Debug, Clone, clap::Subcommand)]
 pub(crate) enum Service {
     /// Run the inventory service (events, seat holds and tickets)
     Inventory(Box<Hosting<inventory::Config>>),
@@ -34,7 +35,7 @@ pub(crate) enum Service {
 }
 
 /// The flags of a card gateway in its own process.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Gateway {
     #[command(flatten)]
     config: card_gateway::Config,
@@ -44,7 +45,7 @@ pub(crate) struct Gateway {
 }
 
 /// The flags of a box office in its own process.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(crate) struct BoxOffice {
     #[command(flatten)]
     config: boxoffice::Config,
@@ -73,7 +74,7 @@ pub(crate) struct BoxOffice {
 
 /// The flags of a service that can host a member of the lock cluster. The members then replace its default
 /// lock URLs.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[command(
     mut_arg("lock_urls", |arg| arg.default_value_if("embed_lock_node", ArgPredicate::IsPresent, None::<&str>))
 )]
@@ -91,7 +92,7 @@ pub(crate) struct Hosting<C: clap::Args> {
     member: HostArgs,
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 struct WaitArgs {
     /// How long to wait for PostgreSQL at startup (at most 1h). A plain number means milliseconds
     #[arg(
@@ -104,7 +105,7 @@ struct WaitArgs {
     database_wait: Duration,
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 struct HostArgs {
     #[command(flatten)]
     node: EmbeddedNodeArgs,
@@ -133,11 +134,16 @@ impl Service {
             check_strategy(&args.config, &args.member.node)?;
         }
 
-        match shutdown.run_until_cancelled(self.wait_for_database()).await {
-            Some(Ok(())) => self.serve(shutdown).await,
-            Some(Err(error)) => Err(error),
-            None => Ok(()),
+        let server_wait = self.database().map(|(url, limit)| Db::server_wait(url, limit)).transpose()?;
+        let Some(mut wait) = server_wait.flatten() else { return self.serve(shutdown).await };
+        while shutdown.run_until_cancelled(wait.until_running()).await.transpose()?.is_some() {
+            // The attempt's own token ends the tasks that a failed start leaves behind.
+            let attempt = shutdown.child_token();
+            let Err(error) = self.clone().serve(attempt.clone()).await else { break };
+            attempt.cancel();
+            wait.pause_after(error).await?;
         }
+        Ok(())
     }
 
     /// Returns the URL of the service's database, and how long to wait for its server. The box office has
@@ -168,14 +174,10 @@ impl Service {
         Ok(())
     }
 
-    async fn wait_for_database(&self) -> anyhow::Result<()> {
-        let Some((url, wait)) = self.database() else { return Ok(()) };
-        Db::wait_for_server(url, wait).await
-    }
-
     /// Starts the embedded member, if any, and then the service. Returns once both have stopped.
     async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let service_shutdown = shutdown.clone();
+        let startup_shutdown = shutdown.clone();
         // Only a box office sets these.
         let mut access = None;
         let mut presenter_url = None;
@@ -213,9 +215,10 @@ impl Service {
         };
 
         // Do not return early: the member must be stopped even if the service fails.
-        let result = match startup.await {
-            Ok(running) => announce_and_join(running, access, presenter_url).await,
-            Err(error) => Err(error),
+        let result = match startup_shutdown.run_until_cancelled(startup).await {
+            Some(Ok(running)) => announce_and_join(running, access, presenter_url).await,
+            Some(Err(error)) => Err(error),
+            None => Ok(()),
         };
         if let Some(member) = member {
             member.stop().await?;

@@ -108,6 +108,8 @@ async fn connect_to_other_database(hosts: &HostList) -> anyhow::Result<(PgConnec
             hosts.map_options(|options| options.database(candidate).options([("lock_timeout", "60s")]));
         match admin.connect().await {
             Ok(connection) => return Ok((connection, candidate)),
+            // Another database would not help if the server has stopped.
+            Err(error) if super::wait::can_waiting_help(&error, hosts) => return Err(error.into()),
             Err(error) => failures.push(format!("{candidate}: {error}")),
         }
     }

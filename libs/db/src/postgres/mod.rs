@@ -27,8 +27,9 @@ use kit_text::postgres_url;
 use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
 use sqlx_postgres::PgConnection;
 
+pub(crate) use self::agreement::AdvisoryLocks;
 pub use self::create::{drop_postgres_database, has_fsync};
-pub(crate) use self::{agreement::AdvisoryLocks, wait::wait_for_server};
+pub use self::wait::ServerWait;
 use self::{
     hosts::{HostList, Purpose},
     parameters::Parameters,

@@ -13,6 +13,9 @@ pub(super) struct Tls<'a> {
     root_cert: Option<String>,
     /// Whether psql would check the server's certificate against a certificate revocation list (CRL).
     has_revocation_list: bool,
+    /// Whether the driver trusts public CAs besides the root certificate. `libs/no-public-cas` replaces their
+    /// list, but only in a build of the workspace: `cargo package` drops that patch.
+    trusts_public_cas: bool,
     client_cert: Option<&'a str>,
     client_key: Option<&'a str>,
 }
@@ -41,11 +44,11 @@ impl<'a> Tls<'a> {
             Ok(mode) => mode,
             Err(_) => bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full"),
         };
-        Ok(Self { mode, root_cert, has_revocation_list, client_cert, client_key })
+        let trusts_public_cas = !webpki_roots::TLS_SERVER_ROOTS.is_empty();
+        Ok(Self { mode, root_cert, has_revocation_list, trusts_public_cas, client_cert, client_key })
     }
 
-    /// Whether the server's certificate must be signed by a CA in the root certificate file. The driver
-    /// trusts no others, because `libs/no-public-cas` replaces its built-in list.
+    /// Whether the server's certificate must be signed by a CA in the root certificate file.
     pub(super) fn checks_certificate(&self) -> bool {
         matches!(self.mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull)
     }
@@ -59,6 +62,11 @@ impl<'a> Tls<'a> {
         }
 
         if self.checks_certificate() {
+            ensure!(
+                !self.trusts_public_cas,
+                "this build cannot verify the server: it would also trust certificates from public CAs. \
+                 Build the program from a clone of its repository, or with `cargo install --git`"
+            );
             ensure!(
                 !self.has_revocation_list,
                 "~/.postgresql/root.crl may revoke the server's certificate, and revocation lists are not \
@@ -166,6 +174,23 @@ mod tests {
         assert_eq!(tls("require", Some("ca.crt")).root_cert.as_deref(), Some("ca.crt"));
         for mode in ["disable", "allow", "prefer"] {
             assert!(!tls(mode, None).checks_certificate(), "{mode}");
+        }
+    }
+
+    #[test]
+    fn a_build_that_trusts_public_cas_connects_only_if_it_verifies_nothing() {
+        let apply = |mode, root_cert| {
+            let tls = Tls::new(Some(mode), root_cert, None, None, None).unwrap();
+            assert!(!tls.trusts_public_cas, "this build has the patch");
+            let options = PgConnectOptions::new_without_pgpass().host("db");
+            Tls { trusts_public_cas: true, ..tls }.apply(options)
+        };
+        for mode in ["require", "verify-ca", "verify-full"] {
+            let error = apply(mode, Some("-----BEGIN CERTIFICATE-----")).unwrap_err();
+            assert!(error.to_string().contains("public CAs"), "{mode}: {error}");
+        }
+        for mode in ["disable", "prefer", "require"] {
+            apply(mode, None).expect(mode);
         }
     }
 

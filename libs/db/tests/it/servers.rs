@@ -57,8 +57,8 @@ async fn assert_a_root_certificate_is_checked(server: &TestDb, openssl: &Path, d
         let error = open_error(&format!("{base_url}?sslmode={mode}&{wrong_ca}")).await;
         assert!(error.contains("has not signed the server's certificate"), "{mode}: {error}");
     }
-    let waited = Db::wait_for_server(&format!("{base_url}?sslmode=verify-ca&{wrong_ca}"), DEADLINE).await;
-    waited.expect("a refused certificate is no reason to wait");
+    let wait = Db::server_wait(&format!("{base_url}?sslmode=verify-ca&{wrong_ca}"), DEADLINE).unwrap();
+    wait.unwrap().until_running().await.expect("a refused certificate is no reason to wait");
 
     // With an empty file, the driver has no CA at all. So it adds no public ones.
     std::fs::write(dir.join("empty"), "").unwrap();

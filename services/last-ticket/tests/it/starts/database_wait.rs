@@ -1,8 +1,11 @@
-//! A service waits for a PostgreSQL server that is not running yet, but not after a permanent error.
+//! A service waits for a PostgreSQL server that is not running yet or is lost during the start, but not after
+//! a permanent error.
 
+use std::collections::BTreeSet;
 use std::process::Stdio;
+use std::sync::{Arc, Mutex};
 
-use testkit::{DEADLINE, free_ports};
+use testkit::{DEADLINE, TestDb, free_ports};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
@@ -74,6 +77,74 @@ async fn a_service_waits_until_its_database_server_has_started() {
     });
 
     wait_for_line("ready http://", gateway.stdout.as_mut().unwrap()).await;
+}
+
+/// Starts `service` behind a proxy that closes a connection if `should_cut` picks a message to the server.
+async fn assert_starts_despite_cuts(
+    service: &str,
+    db: &TestDb,
+    should_cut: impl FnMut(&str) -> bool + Send + 'static,
+) {
+    let should_cut = Arc::new(Mutex::new(should_cut));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let server = db.host().to_owned();
+    let url = db.url_for(service).replace(&server, &listener.local_addr().unwrap().to_string());
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut from_client, mut to_client) = client.into_split();
+            let (mut from_server, mut to_server) = TcpStream::connect(&server).await.unwrap().into_split();
+            let should_cut = should_cut.clone();
+            let forward = async move {
+                let mut buffer = vec![0; 65536];
+                while let Ok(len @ 1..) = from_client.read(&mut buffer).await
+                    && !should_cut.lock().unwrap()(&String::from_utf8_lossy(&buffer[..len]))
+                    && to_server.write_all(&buffer[..len]).await.is_ok()
+                {}
+            };
+            tokio::spawn(async move {
+                tokio::select! {
+                    () = forward => {}
+                    _ = tokio::io::copy(&mut from_server, &mut to_client) => {}
+                }
+            });
+        }
+    });
+
+    let mut child = command(service, &format!("{url}?sslmode=disable"))
+        .env("RUST_LOG", "error")
+        .stderr(Stdio::inherit())
+        .spawn()
+        .unwrap();
+    wait_for_line("ready http://", child.stdout.as_mut().unwrap()).await;
+}
+
+#[tokio::test]
+async fn a_service_waits_again_if_it_loses_its_server_while_it_migrates_or_reads_its_id() {
+    let Some(db) = testkit::postgres().await else { return };
+    let statements =
+        Arc::new(Mutex::new(vec!["create table database_id", "select id from database_id union"]));
+    let remaining = statements.clone();
+    let cut_each_once = move |message: &str| {
+        remaining.lock().unwrap().extract_if(.., |statement| message.contains(*statement)).count() > 0
+    };
+    assert_starts_despite_cuts("gateway", &db, cut_each_once).await;
+    assert_eq!(*statements.lock().unwrap(), [""; 0]);
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_service_survives_the_loss_of_its_server_at_each_statement_of_its_start() {
+    let Some(db) = testkit::postgres().await else { return };
+    let start = |service| {
+        let mut seen = BTreeSet::new();
+        // Binary parts, such as a statement's number, differ between attempts.
+        let cut_each_once = move |message: &str| {
+            let words: String = message.chars().filter(char::is_ascii_lowercase).take(60).collect();
+            words.len() > 20 && seen.insert(words)
+        };
+        assert_starts_despite_cuts(service, &db, cut_each_once)
+    };
+    futures::future::join_all(["inventory", "billing", "checkout", "gateway"].map(start)).await;
 }
 
 #[tokio::test]
