@@ -6,7 +6,7 @@ use std::fmt;
 use axum::http::{HeaderMap, HeaderName};
 use service_kit::Peer;
 
-use crate::id::{Accepted, DatabaseId, Service, StartId};
+use crate::id::{Accepted, DatabaseId, Mark, Service};
 
 /// The header with an instance's ids, separated by commas. Its own database's id comes first.
 pub(crate) const HEADER: HeaderName = HeaderName::from_static("database-ids");
@@ -17,17 +17,29 @@ pub(crate) struct Ids {
     pub(crate) own: DatabaseId,
     /// The databases with which this one has made sales, at most one per service.
     pub(crate) others: Vec<DatabaseId>,
-    /// The latest start of this database, and the latest stored one of each partner.
-    pub(crate) starts: Vec<StartId>,
-    /// The starts that this database lacks, by the partner that remembers them.
-    pub(crate) lost: BTreeMap<Service, StartId>,
+    /// The latest mark of this database, and the stored one of each partner.
+    pub(crate) marks: Vec<Mark>,
+    /// The number of the mark that this instance added before its first write.
+    pub(crate) start: Option<i64>,
+    /// The marks that this database has, by the partner that has stored them.
+    pub(crate) confirmed: BTreeMap<Service, Mark>,
+    /// The marks that this database lacks, by the partner that has stored them.
+    pub(crate) lost: BTreeMap<Service, Mark>,
     /// The ids of `--accept-databases`.
     pub(crate) accepted: Vec<Accepted>,
 }
 
 impl Ids {
     pub(crate) fn new(own: DatabaseId) -> Self {
-        Self { own, others: Vec::new(), starts: Vec::new(), lost: BTreeMap::new(), accepted: Vec::new() }
+        Self {
+            own,
+            others: Vec::new(),
+            marks: Vec::new(),
+            start: None,
+            confirmed: BTreeMap::new(),
+            lost: BTreeMap::new(),
+            accepted: Vec::new(),
+        }
     }
 
     /// Returns `None` without the header, as in the response of a proxy or of a user's own service.
@@ -41,10 +53,16 @@ impl Ids {
         for item in items {
             match item.split_once('=') {
                 None => ids.others.push(DatabaseId::parse(item)?),
-                Some(("start", id)) => ids.starts.push(StartId::parse(id)?),
+                Some(("mark", id)) => ids.marks.push(Mark::parse(id)?),
+                Some(("start", number)) => ids.start = Some(number.parse().ok()?),
                 Some(("accepted", id)) => ids.accepted.push(Accepted::parse(id)?),
                 Some((key, id)) => {
-                    ids.lost.insert(Service::parse(key.strip_prefix("lost-")?)?, StartId::parse(id)?);
+                    let (marks, partner) = match key.split_once('-')? {
+                        ("has", partner) => (&mut ids.confirmed, partner),
+                        ("lost", partner) => (&mut ids.lost, partner),
+                        _ => return None,
+                    };
+                    marks.insert(Service::parse(partner)?, Mark::parse(id)?);
                 }
             }
         }
@@ -68,8 +86,8 @@ impl Ids {
         [self.own].iter().chain(&self.others).copied().find(|id| id.service == service)
     }
 
-    pub(crate) fn start_of(&self, database: DatabaseId) -> Option<StartId> {
-        self.starts.iter().copied().find(|start| start.database == database)
+    pub(crate) fn mark_of(&self, database: DatabaseId) -> Option<Mark> {
+        self.marks.iter().copied().find(|mark| mark.database == database)
     }
 
     pub(crate) fn accepts(&self, database: DatabaseId) -> bool {
@@ -85,7 +103,9 @@ impl fmt::Display for Ids {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.own)?;
         self.others.iter().try_for_each(|id| write!(f, ",{id}"))?;
-        self.starts.iter().try_for_each(|id| write!(f, ",start={id}"))?;
+        self.marks.iter().try_for_each(|id| write!(f, ",mark={id}"))?;
+        self.start.iter().try_for_each(|number| write!(f, ",start={number}"))?;
+        self.confirmed.iter().try_for_each(|(partner, id)| write!(f, ",has-{partner}={id}"))?;
         self.lost.iter().try_for_each(|(partner, id)| write!(f, ",lost-{partner}={id}"))?;
         self.accepted.iter().try_for_each(|id| write!(f, ",accepted={id}"))
     }

@@ -1,4 +1,4 @@
-//! The ids of databases and of starts, as the tables, the header and `ACCEPT_DATABASES` spell them.
+//! The ids of databases and their marks, as the tables, the header and `ACCEPT_DATABASES` spell them.
 
 use std::fmt;
 
@@ -84,32 +84,47 @@ impl fmt::Display for DatabaseId {
     }
 }
 
-/// Marks a point in a database's history, such as `checkout-3f9a0c61d2e4.7.9b1c0d2e5a63`. Earlier copies of
-/// the database lack it.
+/// A point in a database's history, such as `checkout-3f9a0c61d2e4.7.9b1c0d2e5a63`. Earlier copies of the
+/// database lack it.
+///
+/// Marks with the same random part form a *series*. Only one instance continues a series, and only in a
+/// database that has its last mark. So a mark proves that the earlier ones of its series were there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct StartId {
+pub(crate) struct Mark {
     pub(crate) database: DatabaseId,
-    /// Orders the starts. It cannot identify one, because an older copy would count up to it again.
-    pub(crate) number: u32,
-    random: Random,
+    /// Orders the marks of a database. It cannot identify one, because an older copy would count up to it
+    /// again.
+    pub(crate) number: i64,
+    series: Random,
 }
 
-impl StartId {
-    pub(crate) fn random(database: DatabaseId, number: u32) -> Self {
-        Self { database, number, random: Random::new() }
+impl Mark {
+    /// Returns the first mark of a new series.
+    pub(crate) fn random(database: DatabaseId, number: i64) -> Self {
+        Self { database, number, series: Random::new() }
+    }
+
+    /// Returns a later mark of the same series.
+    pub(crate) fn renewed(self, number: i64) -> Self {
+        Self { number, ..self }
+    }
+
+    /// Whether a database with this mark has passed through `other`.
+    pub(crate) fn covers(self, other: Self) -> bool {
+        self.database == other.database && self.series == other.series && self.number >= other.number
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (database, rest) = text.split_once('.')?;
-        let (number, random) = rest.split_once('.')?;
+        let (number, series) = rest.split_once('.')?;
         let database = DatabaseId::parse(database)?;
-        Some(Self { database, number: number.parse().ok()?, random: Random::parse(random)? })
+        Some(Self { database, number: number.parse().ok()?, series: Random::parse(series)? })
     }
 }
 
-impl fmt::Display for StartId {
+impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.database, self.number, self.random)
+        write!(f, "{}.{}.{}", self.database, self.number, self.series)
     }
 }
 
@@ -118,12 +133,13 @@ impl fmt::Display for StartId {
 pub(crate) enum Accepted {
     /// This database may replace the one that the other services remember.
     NewDatabase(DatabaseId),
-    /// Its database may lack this start.
-    LostStart(StartId),
+    /// Its database may lack this mark.
+    LostMark(Mark),
 }
 
 impl Accepted {
-    /// Parses the values of `--accept-databases`.
+    /// Parses the values of `--accept-databases`. Two databases of one service cancel each other, because
+    /// the shop could otherwise switch between them unnoticed.
     pub(crate) fn parse_setting(values: &[String]) -> anyhow::Result<Vec<Self>> {
         let texts = values.iter().flat_map(|value| value.split(ACCEPT_SEPARATOR)).map(str::trim);
         let parse = |text| {
@@ -134,12 +150,23 @@ impl Accepted {
                 )
             })
         };
-        texts.filter(|text| !text.is_empty()).map(parse).collect()
+        let all: Vec<_> = texts.filter(|text| !text.is_empty()).map(parse).collect::<Result<_, _>>()?;
+        Ok(all.iter().copied().filter(|one| !all.iter().any(|other| one.competes_with(*other))).collect())
+    }
+
+    /// Whether the two name different databases for the same service.
+    pub(crate) fn competes_with(self, other: Self) -> bool {
+        match (self, other) {
+            (Self::NewDatabase(one), Self::NewDatabase(other)) => {
+                one.service == other.service && one != other
+            }
+            _ => false,
+        }
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let database = DatabaseId::parse(text).filter(|id| id.is_exact());
-        database.map(Self::NewDatabase).or_else(|| StartId::parse(text).map(Self::LostStart))
+        database.map(Self::NewDatabase).or_else(|| Mark::parse(text).map(Self::LostMark))
     }
 }
 
@@ -147,7 +174,7 @@ impl fmt::Display for Accepted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NewDatabase(id) => id.fmt(f),
-            Self::LostStart(id) => id.fmt(f),
+            Self::LostMark(id) => id.fmt(f),
         }
     }
 }
@@ -198,5 +225,12 @@ mod tests {
             let error = Accepted::parse_setting(&[mistyped.to_owned()]).unwrap_err();
             assert!(error.to_string().contains(mistyped), "{error}");
         }
+    }
+
+    #[test]
+    fn a_setting_with_two_databases_of_one_service_accepts_neither() {
+        let setting = "checkout-00000000000a+billing-00000000000b+checkout-00000000000c+billing-00000000000b";
+        let parsed = Accepted::parse_setting(&[setting.to_owned()]).unwrap();
+        assert_eq!(Vec::from_iter(parsed.iter().map(Accepted::to_string)), ["billing-00000000000b"; 2]);
     }
 }

@@ -48,18 +48,22 @@ impl Mismatch {
         // 2. Find the replaced databases. The owner of an older copy reports that itself.
         let votes = Votes::collect(instances);
         let new_databases = votes.against.iter().map(|(_, id)| Accepted::NewDatabase(*id));
-        let lost_starts =
-            instances.iter().flat_map(|ids| ids.lost.values().copied().map(Accepted::LostStart));
-        let mut to_accept = BTreeSet::from_iter(new_databases.chain(lost_starts));
-        if to_accept.is_empty() {
+        let lost_marks = instances.iter().flat_map(|ids| ids.lost.values().copied().map(Accepted::LostMark));
+        let losses = Vec::from_iter(new_databases.chain(lost_marks));
+        if losses.is_empty() {
             return None;
         }
 
-        // 3. Describe them. The suggested setting replaces the current one, so it includes that.
+        // 3. Describe them.
         let replaced = votes.outvoted();
         let older = Service::ALL.into_iter().filter_map(|service| older_copy(service, instances, &replaced));
         let causes = Vec::from_iter(older.chain(votes.describe(&replaced)));
-        to_accept.extend(instances.iter().flat_map(|ids| &ids.accepted));
+
+        // 4. Suggest a setting. It replaces the current one, so it includes that, except for a database that
+        //    is now given up.
+        let accepted = instances.iter().flat_map(|ids| ids.accepted.iter().copied());
+        let still_accepted = accepted.filter(|old| !losses.iter().any(|new| new.competes_with(*old)));
+        let to_accept = BTreeSet::from_iter(losses.iter().copied().chain(still_accepted));
         let setting = Vec::from_iter(to_accept.iter().map(Accepted::to_string)).join(ACCEPT_SEPARATOR);
         Some(Self::Loss { cause: causes.join(", and "), setting })
     }
@@ -142,7 +146,7 @@ fn older_copy(service: Service, instances: &[&Ids], replaced: &BTreeSet<Service>
     let witnesses = witnesses_against(service);
     let names = list(witnesses.iter().copied())?;
 
-    // Only partners store a start. So two partners from the same backup agree, and only one of them is found.
+    // Only partners store a mark. So two partners from the same backup agree, and only one of them is found.
     let may_be_as_old = |other: &Service| {
         let is_behind_witness = witnesses.iter().any(|it| it.distance(*other) < service.distance(*other));
         !is_behind_witness && !replaced.contains(other) && witnesses_against(*other).is_empty()

@@ -1,28 +1,31 @@
 //! [`Partners`]: one instance's part of the check.
 //!
 //! Safety rests on the comparison in each call and response, because a database can be replaced at any
-//! moment. The periodic comparison makes `/readyz` and the log tell the operator before a buyer notices.
+//! moment. The periodic comparison makes `/readyz` and the log tell the operator before a buyer notices, and
+//! delivers the marks after the last sale.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
-use anyhow::Context as _;
 use axum::http::{HeaderMap, HeaderValue};
 use futures::future::{BoxFuture, join_all, ready};
 use parking_lot::Mutex;
 use service_db::{Db, in_time};
 use service_kit::{HeaderCheck, HttpService, Peer, Problem, ServiceArgs};
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+use crate::cache::Cache;
 use crate::header::{HEADER, Ids};
 use crate::id::{Accepted, Service};
-use crate::known::Known;
 use crate::mismatch::Mismatch;
-use crate::store;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// An instance has up to two partners, and their instances soon send the same header.
-const PASSED_HEADERS_MAX: usize = 8;
+/// The limit for the passed headers, and for the queued ones. An instance has up to two partners, each with a
+/// few instances. A header that finds no room comes again with the next call or health check.
+const HEADERS_MAX: usize = 16;
 
 /// The database ids that an instance knows. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -30,31 +33,15 @@ pub struct Partners(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    db: Db,
+    cache: Cache,
     instance: String,
-    snapshot: Mutex<Arc<Snapshot>>,
-    /// Held while the snapshot is replaced. So a slow read cannot undo a later one, and a burst of first
-    /// requests writes only once.
-    updating: tokio::sync::Mutex<()>,
+    /// Whether a write with a partner has ended since the last renewal began.
+    has_unmarked_writes: AtomicBool,
+    /// The headers with a renewed mark, which no request waits for.
+    queue: Mutex<Vec<Ids>>,
+    queued: Notify,
     /// The result of the last periodic comparison.
     mismatch: Mutex<Option<Mismatch>>,
-}
-
-/// [`Known`], and what each sale needs of it.
-#[derive(Debug)]
-struct Snapshot {
-    known: Known,
-    header: HeaderValue,
-    mismatch: Option<Mismatch>,
-    /// The partners' headers that match and have nothing new. They need no parsing.
-    passed: Mutex<Vec<HeaderValue>>,
-}
-
-impl Snapshot {
-    fn new(known: Known) -> Arc<Self> {
-        let header = known.ids.to_string().try_into().expect("ids are ASCII");
-        Arc::new(Self { header, mismatch: known.mismatch(), passed: Mutex::default(), known })
-    }
 }
 
 impl Partners {
@@ -64,25 +51,18 @@ impl Partners {
     /// They cannot be read, or `--accept-databases` is invalid.
     pub async fn open(service: Service, db: &Db, args: &ServiceArgs) -> anyhow::Result<Self> {
         let accepted = Accepted::parse_setting(&args.accept.accept_databases)?;
-        let mut rows = store::read(db).await.context("cannot read the database's id")?;
-        // A database whose tables were emptied is a new one.
-        if rows.database_of(service).is_none() {
-            store::create_id(db, service).await.context("cannot give the database an id")?;
-            rows = store::read(db).await.context("cannot read the database's id")?;
-        }
-        let own = rows.database_of(service).context("the database has no id")?;
+        Ok(Self::new(Cache::open(service, db, accepted).await?, &args.instance))
+    }
 
-        // Calls carry the cached id, so it must stay that of the database in use.
-        db.pin(format!("select id from database_id where service = '{service}'"), own.to_string());
-        let mut known = Known::new(own, accepted);
-        known.update(&rows);
-        Ok(Self(Arc::new(Inner {
-            db: db.clone(),
-            instance: args.instance.clone(),
-            snapshot: Mutex::new(Snapshot::new(known)),
-            updating: tokio::sync::Mutex::default(),
+    fn new(cache: Cache, instance: &str) -> Self {
+        Self(Arc::new(Inner {
+            cache,
+            instance: instance.to_owned(),
+            has_unmarked_writes: AtomicBool::new(false),
+            queue: Mutex::default(),
+            queued: Notify::new(),
             mismatch: Mutex::default(),
-        })))
+        }))
     }
 
     /// Adds the check to a service: it is not ready during a mismatch, and rejects requests.
@@ -91,7 +71,8 @@ impl Partners {
         service.checked_with(self.clone())
     }
 
-    /// Compares the ids with those of the services that this one calls. Returns a task that repeats this.
+    /// Compares the ids with those of the services that this one calls. Returns a task that repeats this, and
+    /// renews and stores the marks.
     pub async fn watch(
         &self,
         callees: Vec<Peer>,
@@ -101,21 +82,51 @@ impl Partners {
         let partners = self.clone();
         async move {
             let compare = || async {
-                let updating = partners.0.updating.lock().await;
-                // Another instance may have stored an id. If the read fails, the check `database` says so.
-                _ = partners.reread().await;
-                drop(updating);
+                partners.tick().await;
                 partners.compare_with(&callees).await;
-                Ok::<_, std::convert::Infallible>(())
+                Ok::<_, Infallible>(())
             };
-            service_kit::repeat(WATCH_INTERVAL, shutdown, compare).await;
+            let follow_queue = async {
+                loop {
+                    partners.0.queued.notified().await;
+                    partners.process_queue().await;
+                }
+            };
+            tokio::join!(
+                service_kit::repeat(WATCH_INTERVAL, shutdown.clone(), compare),
+                shutdown.run_until_cancelled(follow_queue),
+            );
+        }
+    }
+
+    /// Rereads the ids, and renews the mark if there were sales. The next tick retries after an error, which
+    /// the readiness check `database` reports.
+    async fn tick(&self) {
+        let Inner { cache, has_unmarked_writes, .. } = &*self.0;
+        if cache.tick().await.is_ok()
+            && self.may_write().is_ok()
+            && has_unmarked_writes.swap(false, SeqCst)
+            && cache.renew().await.is_err()
+        {
+            has_unmarked_writes.store(true, SeqCst);
+        }
+    }
+
+    /// Looks for the marks that the queued headers report, and stores those that they offer. After an error,
+    /// the next health check queues the header again.
+    async fn process_queue(&self) {
+        let headers = std::mem::take(&mut *self.0.queue.lock());
+        for partner in &headers {
+            if self.0.cache.record_report(partner).await.is_ok() && self.may_write().is_ok() {
+                _ = self.0.cache.store_renewal(partner).await;
+            }
         }
     }
 
     async fn compare_with(&self, callees: &[Peer]) {
         join_all(callees.iter().map(Peer::identify)).await;
         let reported = Ids::last_reported(callees);
-        let snapshot = self.snapshot();
+        let snapshot = self.0.cache.snapshot();
         let mismatch = if snapshot.known.is_replaced {
             snapshot.mismatch.clone()
         } else {
@@ -135,101 +146,62 @@ impl Partners {
 
     fn may_write(&self) -> Result<(), Mismatch> {
         let compared = self.0.mismatch.lock().clone();
-        compared.or_else(|| self.snapshot().mismatch.clone()).map_or(Ok(()), Err)
+        compared.or_else(|| self.0.cache.snapshot().mismatch.clone()).map_or(Ok(()), Err)
     }
 
-    /// Checks a partner's header. Before a write, it also stores the ids that are new.
+    /// Checks a partner's header. Only the first contact and the first write wait for the database.
     async fn meet(&self, header: &HeaderValue, is_write: bool) -> Result<(), Problem> {
-        let Some(partner) = &header.to_str().ok().and_then(Ids::parse) else { return Ok(()) };
-        let compare = |snapshot: &Snapshot| match Mismatch::between(&[&snapshot.known.ids, partner]) {
-            Some(mismatch) => Err(mismatch),
-            None => snapshot.mismatch.clone().map_or(Ok(()), Err),
-        };
+        let Some(partner) = header.to_str().ok().and_then(Ids::parse) else { return Ok(()) };
+        let cache = &self.0.cache;
+        let problem = |error| service_db::problem(&error);
 
-        // 1. Compare the ids.
-        in_time(self.look_for_start(partner)).await.map_err(|error| service_db::problem(&error))?;
-        let snapshot = self.snapshot();
-        compare(&snapshot)?;
-        if !is_write {
-            return Ok(());
+        // 1. Look for the mark that the partner has stored. Once one is confirmed, an unknown mark is usually
+        //    another instance's renewal.
+        let known = &cache.snapshot().known;
+        let is_first_write = is_write && known.is_first_write(&partner);
+        if is_first_write || !known.ids.confirmed.contains_key(&partner.service()) {
+            in_time(cache.record_report(&partner)).await.map_err(problem)?;
+        } else {
+            cache.record_report_if_known(&partner);
         }
 
-        // 2. If all are stored, this header needs no further check until the snapshot is replaced.
-        if snapshot.known.additions(Some(partner)).is_empty() {
-            let mut passed = snapshot.passed.lock();
-            if passed.len() < PASSED_HEADERS_MAX && snapshot.known.missing_start(partner).is_none() {
-                passed.push(header.clone());
-            }
-            return Ok(());
+        // 2. Store the ids before the first write. Of two partners that race, the database stores one, so
+        //    compare afterwards.
+        if is_first_write {
+            in_time(cache.store_for_write(Some(&partner))).await.map_err(problem)?;
+        }
+        let snapshot = cache.snapshot();
+        snapshot.compare(&partner)?;
+
+        // 3. This header needs no further check until the snapshot is replaced.
+        let known = &snapshot.known;
+        if is_write && !known.is_first_write(&partner) {
+            push_if_room(&snapshot.passed, header.clone());
         }
 
-        // 3. Store them. Of two partners that race, the database stores one, so compare again.
-        in_time(self.store(Some(partner))).await.map_err(|error| service_db::problem(&error))?;
-        Ok(compare(&self.snapshot())?)
-    }
-
-    /// Records whether this database lacks the start that `partner` remembers. The record stays while that
-    /// partner is silent.
-    async fn look_for_start(&self, partner: &Ids) -> sqlx::Result<()> {
-        let is_recorded =
-            |known: &Known| known.missing_start(partner) == known.ids.lost.get(&partner.service()).copied();
-        if is_recorded(&self.snapshot().known) {
-            return Ok(());
-        }
-
-        let _updating = self.0.updating.lock().await;
-        if is_recorded(&self.snapshot().known) {
-            return Ok(());
-        }
-        self.reread().await?;
-        self.change(|known| match known.missing_start(partner) {
-            Some(start) => _ = known.ids.lost.insert(partner.service(), start),
-            None => _ = known.ids.lost.remove(&partner.service()),
-        });
-        Ok(())
-    }
-
-    /// Stores this instance's start and the ids of `partner`, unless another request has done so.
-    async fn store(&self, partner: Option<&Ids>) -> sqlx::Result<()> {
-        let _updating = self.0.updating.lock().await;
-        let snapshot = self.snapshot();
-        let additions = snapshot.known.additions(partner);
-        let is_mismatched = |partner| Mismatch::between(&[&snapshot.known.ids, partner]).is_some();
-        if additions.is_empty() || partner.is_some_and(is_mismatched) {
-            return Ok(());
-        }
-
-        store::add(&self.0.db, &additions).await?;
-        self.change(|known| known.instance_start = additions.own_start.or(known.instance_start));
-        self.reread().await
-    }
-
-    /// The caller must hold `updating`.
-    async fn reread(&self) -> sqlx::Result<()> {
-        match store::read(&self.0.db).await {
-            Ok(rows) => self.change(|known| known.update(&rows)),
-            // New connections are rejected, but the open ones could still write to the other database.
-            Err(_) if self.0.db.is_replaced() => self.change(|known| known.is_replaced = true),
-            Err(error) => return Err(error),
+        // 4. Leave the rest to the background.
+        if known.must_reread_for(&partner) || !known.rows_for_renewal(&partner).is_empty() {
+            push_if_room(&self.0.queue, partner);
+            self.0.queued.notify_one();
         }
         Ok(())
     }
+}
 
-    /// The caller must hold `updating`.
-    fn change(&self, change: impl FnOnce(&mut Known)) {
-        let mut known = self.snapshot().known.clone();
-        change(&mut known);
-        *self.0.snapshot.lock() = Snapshot::new(known);
-    }
-
-    fn snapshot(&self) -> Arc<Snapshot> {
-        self.0.snapshot.lock().clone()
+fn push_if_room<T: PartialEq>(list: &Mutex<Vec<T>>, header: T) {
+    let mut list = list.lock();
+    if list.len() < HEADERS_MAX && !list.contains(&header) {
+        list.push(header);
     }
 }
 
 impl HeaderCheck for Partners {
     fn add_headers(&self, headers: &mut HeaderMap) {
-        headers.insert(HEADER, self.snapshot().header.clone());
+        headers.insert(HEADER, self.0.cache.snapshot().header.clone());
+    }
+
+    fn is_from_partner(&self, headers: &HeaderMap) -> bool {
+        headers.contains_key(HEADER)
     }
 
     fn check<'a>(&'a self, headers: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>> {
@@ -237,20 +209,27 @@ impl HeaderCheck for Partners {
             return Box::pin(ready(Err(mismatch.into())));
         }
         match headers.get(HEADER) {
-            Some(header) if !self.snapshot().passed.lock().contains(header) => {
+            Some(header) if !self.0.cache.snapshot().passed.lock().contains(header) => {
                 Box::pin(self.meet(header, is_write))
             }
             _ => Box::pin(ready(Ok(()))),
         }
     }
 
-    /// Adds this instance's start, which the partner must store before it writes.
+    /// Adds this instance's start mark, which the partner must store before it writes.
     fn prepare_write(&self) -> BoxFuture<'_, Result<(), Problem>> {
         match self.may_write() {
-            Ok(()) if !self.snapshot().known.has_started() => Box::pin(async {
-                in_time(self.store(None)).await.map_err(|error| service_db::problem(&error))
+            Ok(()) if !self.0.cache.snapshot().known.has_started() => Box::pin(async {
+                in_time(self.0.cache.store_for_write(None)).await.map_err(|error| service_db::problem(&error))
             }),
             result => Box::pin(ready(result.map_err(Problem::from))),
         }
     }
+
+    fn finish_write(&self) {
+        self.0.has_unmarked_writes.store(true, SeqCst);
+    }
 }
+
+#[cfg(test)]
+mod tests;

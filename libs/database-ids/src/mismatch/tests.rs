@@ -36,8 +36,9 @@ fn databases_that_belong_together_pass() {
         "checkout-1,inventory-8 billing-3,inventory-2,accepted=inventory-8",
         "checkout-1,inventory-2 billing-3,inventory-8,accepted=inventory-8",
         "checkout-1,gateway-4 inventory-2,gateway-5,accepted=gateway-6",
-        // Another instance of checkout has added a start, which this one has not read yet.
-        "checkout-1,start=checkout-1.4.a inventory-2,checkout-1,start=checkout-1.5.a",
+        // Another instance of checkout has added a mark, which this one has not read yet.
+        "checkout-1,mark=checkout-1.4.a,start=4,has-inventory=checkout-1.3.a \
+         inventory-2,checkout-1,mark=checkout-1.5.a",
     ] {
         assert_eq!(mismatch(headers), None, "{headers}");
     }
@@ -62,13 +63,8 @@ fn each_replaced_database_is_named() {
             "inventory",
             "inventory-8+checkout-9",
         ),
-        // A forgotten setting does not cover the next loss.
-        (
-            "checkout-8 billing-3,checkout-9,accepted=checkout-9",
-            "billing",
-            "checkout",
-            "checkout-8+checkout-9",
-        ),
+        // A forgotten setting does not cover the next loss, and the new one drops the database that is lost.
+        ("checkout-8 billing-3,checkout-9,accepted=checkout-9", "billing", "checkout", "checkout-8"),
         // Another shop's database remembers other partners, too.
         (
             "checkout-9,inventory-8,billing-7 inventory-2,checkout-1 billing-3,checkout-1",

@@ -347,6 +347,9 @@ impl Call<'_> {
                             reason: reason(problem),
                             problem: None,
                         })?;
+                        if is_write {
+                            check.finish_write();
+                        }
                     }
                     return classify(peer, &response);
                 }

@@ -174,13 +174,20 @@ async fn check_and_buffer(
             slot.work();
         }
     }
-    if let Some(check) = check
-        && request.extensions().get::<MatchedPath>().is_some()
-        && let Err(problem) = check.check(request.headers(), !request.method().is_safe()).await
-    {
-        request.extensions_mut().insert(FailedCheck(problem));
+
+    let is_write = !request.method().is_safe();
+    let mut partner_write = None;
+    if let Some(check) = check.filter(|_| request.extensions().get::<MatchedPath>().is_some()) {
+        match check.check(request.headers(), is_write).await {
+            Ok(()) => partner_write = (is_write && check.is_from_partner(request.headers())).then_some(check),
+            Err(problem) => _ = request.extensions_mut().insert(FailedCheck(problem)),
+        }
     }
-    Ok(next.run(request).await)
+    let response = next.run(request).await;
+    if let Some(check) = partner_write {
+        check.finish_write();
+    }
+    Ok(response)
 }
 
 fn reject_failed_check(request: &mut Request) -> Result<(), Response> {

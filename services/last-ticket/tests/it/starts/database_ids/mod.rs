@@ -1,6 +1,7 @@
 //! The shop sells only while its four databases belong together.
 
 mod older_copies;
+mod recent_sales;
 mod running;
 mod stopped;
 
@@ -95,6 +96,27 @@ for_each_engine! {
         shop.config.accept.accept_databases = accepted;
         shop.rename("checkout", "aside").await;
         shop.assert_refuses("checkout").await;
+    }
+
+    async fn after_a_return_to_the_original_the_accepted_database_is_refused(db: TestDb) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut shop = Stopped::new(dir.path(), &db);
+        shop.sell_to("ana").await;
+        shop.rename("inventory", "original").await;
+        let new_id = shop.assert_refuses("inventory").await;
+        shop.config.accept.accept_databases = new_id.clone();
+        shop.sell_to("ben").await;
+
+        shop.rename("inventory", "new").await;
+        shop.rename("original", "inventory").await;
+        shop.config.accept.accept_databases = shop.assert_refuses("inventory").await;
+        shop.sell_to("cleo").await;
+
+        shop.rename("new", "inventory").await;
+        assert_eq!(shop.assert_refuses("inventory").await, new_id);
+        // Release 0.16 suggested a setting with both ids.
+        shop.config.accept.accept_databases.extend(new_id.clone());
+        assert_eq!(shop.assert_refuses("inventory").await, new_id);
     }
 
     async fn partners_that_were_lost_together_must_both_be_accepted(db: TestDb) {

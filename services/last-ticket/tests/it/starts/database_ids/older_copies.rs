@@ -1,4 +1,4 @@
-//! A database from an older backup has the right id, but lacks a start that its partners remember.
+//! A database from an older backup has the right id, but lacks a mark that its partners remember.
 
 use service_db::{Db, with_writer};
 use sqlx::Connection as _;
@@ -145,7 +145,7 @@ for_each_engine! {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_start_that_another_instance_has_just_added_is_not_lost() {
+async fn a_mark_that_another_instance_has_just_added_is_not_lost() {
     let dir = tempfile::tempdir().unwrap();
     let db = testkit::sqlite();
     let (shop, api) = Stopped::new(dir.path(), &db).start().await.unwrap();
@@ -155,13 +155,13 @@ async fn a_start_that_another_instance_has_just_added_is_not_lost() {
 
     let first = hold_as(&api, 0, "a", checkout).await.is(201);
     let mut ids = first.header("database-ids").unwrap().split(',');
-    let start = ids.find(|id| id.starts_with("start=inventory-")).unwrap();
-    hold_as(&api, 1, "b", &format!("{checkout},{start}")).await.is(201);
+    let mark = ids.find(|id| id.starts_with("mark=inventory-")).unwrap();
+    hold_as(&api, 1, "b", &format!("{checkout},{mark}")).await.is(201);
     shop.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_starts_are_deleted_and_are_not_lost() {
+async fn old_marks_are_deleted_and_are_not_lost() {
     let dir = tempfile::tempdir().unwrap();
     let db = testkit::sqlite();
     let shop = Stopped::new(dir.path(), &db);
@@ -169,13 +169,13 @@ async fn old_starts_are_deleted_and_are_not_lost() {
 
     // Checkout has started many more times, but its purchases have not reached billing.
     let many_starts = "delete from database_start where database_id like 'checkout-%';
-        with recursive start (number) as (select 201 union all select number + 1 from start where number < 300)
+        with recursive start (number) as (select 201 union all select number + 1 from start where number < 400)
         insert into database_start select id || '.' || number || '.00000000000a', id, number
         from database_id, start where service = 'checkout'";
     execute(&shop.config, "checkout", many_starts).await.unwrap();
     shop.sell_to("ben").await;
 
-    for (service, count) in [("checkout", 100), ("billing", 1)] {
+    for (service, count) in [("checkout", 200), ("billing", 1)] {
         let url = format!("sqlite://{}/{service}.db", shop.config.data_dir.display());
         let mut connection = SqliteConnection::connect(&url).await.unwrap();
         let starts = sqlx::query_scalar("select count(*) from database_start where id like 'checkout-%'");
