@@ -79,14 +79,14 @@ impl Drop for Output {
     }
 }
 
-/// Lets Ctrl-C and SIGTERM end the wait of [`Output::finish`]. Call it wherever the program installs a
-/// handler for them: that handler remains until the exit, so these signals do not end the process by
+/// Lets Ctrl-C, SIGTERM and SIGHUP end the wait of [`Output::finish`]. Call it wherever the program installs
+/// a handler for them: that handler remains until the exit, so these signals do not end the process by
 /// themselves.
 ///
 /// # Errors
 /// The system refuses the handler.
 pub fn watch_signals() -> io::Result<()> {
-    for signal in [SIGINT, SIGTERM] {
+    for signal in [SIGINT, SIGTERM].into_iter().chain(crate::signals::hangup()) {
         signal_hook::flag::register(signal, SIGNAL_RECEIVED.clone())?;
     }
     Ok(())

@@ -16,6 +16,7 @@ mod cli;
 mod dropped;
 mod exit;
 mod help;
+pub mod signals;
 mod sink;
 
 use std::fmt;

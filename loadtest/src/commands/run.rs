@@ -62,13 +62,16 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     Ok(status)
 }
 
-/// Returns a flag that the first SIGINT or SIGTERM sets.
+/// Returns a flag that the first SIGINT, SIGTERM or SIGHUP sets.
 fn install_signal_handlers() -> anyhow::Result<Arc<AtomicBool>> {
     goose_k6::keep_ctrl_c_from_goose();
     let interrupted = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
         // A second signal exits immediately, without waiting for `teardown`.
         flag::register_conditional_shutdown(signal, Exit::Interrupted as i32, Arc::clone(&interrupted))?;
+        flag::register(signal, Arc::clone(&interrupted))?;
+    }
+    if let Some(signal) = kit_output::signals::hangup() {
         flag::register(signal, Arc::clone(&interrupted))?;
     }
     kit_output::watch_signals()?;

@@ -1,4 +1,4 @@
-//! Handles Ctrl-C and SIGTERM for `loadtest compare` and `loadtest sale`.
+//! Handles Ctrl-C, SIGTERM and SIGHUP for `loadtest compare` and `loadtest sale`.
 //!
 //! We replace goose's handler, which loses a Ctrl-C that arrives during its startup. Once a sale's round has
 //! a buyer, the first Ctrl-C only stops the load, and the audit still runs. Any other signal abandons the
@@ -7,12 +7,14 @@
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use futures::future::{BoxFuture, Fuse, FutureExt as _};
 use kit_output::errln;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 pub(super) struct Signals {
     ctrl_c: Signal,
     terminate: Signal,
+    hangup: Fuse<BoxFuture<'static, ()>>,
 }
 
 impl Signals {
@@ -21,8 +23,9 @@ impl Signals {
         goose_k6::keep_ctrl_c_from_goose();
         let ctrl_c = signal(SignalKind::interrupt())?;
         let terminate = signal(SignalKind::terminate())?;
+        let hangup = service_kit::shutdown::hangup()?.fuse();
         kit_output::watch_signals()?;
-        Ok(Self { ctrl_c, terminate })
+        Ok(Self { ctrl_c, terminate, hangup })
     }
 
     /// Resolves when the current round must end without an audit.
@@ -40,6 +43,7 @@ impl Signals {
         tokio::select! {
             () = last_ctrl_c => {}
             _ = self.terminate.recv() => {}
+            () = &mut self.hangup => {}
         }
     }
 }

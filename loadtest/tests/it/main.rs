@@ -13,6 +13,8 @@ mod conclusions;
 mod everyday_traffic;
 mod exit;
 mod experiments;
+#[cfg(target_os = "linux")]
+mod hangup;
 mod k6;
 mod last_screen;
 mod leader;

@@ -7,7 +7,6 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::process::Command;
 use std::task::Poll;
 
 use rustix::process::Signal;
@@ -45,12 +44,8 @@ impl Signals {
 
 /// Returns the signals to forward, without those that are ignored.
 pub(crate) fn forwarded() -> impl Iterator<Item = Signal> {
-    let ignored_mask = read_ignored_mask();
     let candidates = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
-    candidates.into_iter().filter(move |&signal| match ignored_mask {
-        Some(mask) => !mask_contains(mask, signal),
-        None => !is_ignored_by_child(signal),
-    })
+    candidates.into_iter().filter(|signal| !kit_output::signals::is_ignored(signal.as_raw()))
 }
 
 /// Whether the signal came from a keypress such as Ctrl-C. The terminal sends those to the whole process
@@ -62,27 +57,4 @@ pub(crate) fn is_from_keyboard(signal: Signal, si_code: i32) -> bool {
     let has_shortcut = signal == Signal::INT || signal == Signal::QUIT;
     let is_from_process = cfg!(target_os = "linux") && si_code != SI_KERNEL;
     has_shortcut && !is_from_process
-}
-
-/// Returns the mask of the signals that this process ignores, or `None` without Linux's `/proc`.
-fn read_ignored_mask() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let hex_mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-    u64::from_str_radix(hex_mask.trim(), 16).ok()
-}
-
-/// The fallback without `/proc`: a child shell inherits our ignored signals, and POSIX does not let it trap
-/// them.
-fn is_ignored_by_child(signal: Signal) -> bool {
-    // The shell signals itself, and reaches `exit 0` only if the signal is ignored.
-    let script = format!("trap 'exit 1' {0}; kill -{0} $$; exit 0", signal.as_raw());
-    #[expect(clippy::disallowed_methods, reason = "not a test")]
-    let output = Command::new("/bin/sh").args(["-c", &script]).output();
-    output.is_ok_and(|output| output.status.success())
-}
-
-/// Tests a signal mask, whose lowest bit is signal 1.
-fn mask_contains(mask: u64, signal: Signal) -> bool {
-    let bit = 1_u64 << (signal.as_raw() - 1);
-    mask & bit != 0
 }

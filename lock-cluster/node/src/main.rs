@@ -164,7 +164,7 @@ async fn run(args: Args, unprefixed_vars: &[&str]) -> anyhow::Result<()> {
         tracing::info!("using these environment variables: {}", unprefixed_vars.join(", "));
     }
 
-    let shutdown = shutdown::on_signal()?;
+    let shutdown = shutdown::on_signal().inspect(shutdown::exit_in_time)?;
     let node = Node::start_from(args.node.into_setup()?).await?;
     announce!("ready {}", node.client_url());
 

@@ -134,7 +134,7 @@ impl Shop {
         format!("http://127.0.0.1:{}", self.resources.config.ports.box_office)
     }
 
-    /// Stops the shop within 7 s. In-flight requests may finish. The lock cluster stops last, because the
+    /// Stops the shop within 8 s. In-flight requests may finish. The lock cluster stops last, because the
     /// services close their sessions there.
     ///
     /// # Errors
@@ -153,9 +153,15 @@ impl Shop {
         };
         let (checkouts, others): (Vec<_>, Vec<_>) =
             self.services.into_iter().partition(|(name, _)| CHECKOUT_NAMES.contains(name));
-        let mut service_results = join_all(checkouts.into_iter().map(join)).await;
-        self.upstream_shutdown.cancel();
-        service_results.extend(join_all(others.into_iter().map(join)).await);
+        let join_checkouts = async {
+            let results = join_all(checkouts.into_iter().map(join)).await;
+            self.upstream_shutdown.cancel();
+            results
+        };
+        // The others may begin to stop before checkout has ended, and `join` enforces their deadlines.
+        let (mut service_results, other_results) =
+            tokio::join!(join_checkouts, join_all(others.into_iter().map(join)));
+        service_results.extend(other_results);
 
         let node_results = join_all(self.nodes.into_iter().map(HostedNode::stop)).await;
         (service_results.into_iter().collect(), node_results.into_iter().collect())

@@ -40,7 +40,7 @@ use parking_lot::Mutex;
 use tokio::{
     io::AsyncWriteExt as _,
     net::{TcpListener, TcpStream},
-    task::{JoinHandle, JoinSet},
+    task::{AbortHandle, JoinHandle, JoinSet},
 };
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
@@ -57,6 +57,11 @@ use crate::{
 
 /// How long requests in progress may continue after a shutdown has begun.
 pub const DRAIN: Duration = Duration::from_secs(4);
+/// How long after the start of a shutdown the workers are aborted. A database that is down would keep them
+/// retrying. Like after a crash, the next instance finishes their work.
+const WORKERS_TIMEOUT: Duration = DRAIN.saturating_add(Duration::from_millis(500));
+/// How long after the start of a shutdown the cleanup is abandoned.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a connection may be idle. Our clients close theirs earlier.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
@@ -110,6 +115,7 @@ pub type Starting = BoxFuture<'static, anyhow::Result<Running>>;
 pub struct Running {
     /// The address, with the real port if port 0 was requested.
     pub addr: SocketAddr,
+    shutdown: CancellationToken,
     /// The server's task and the workers.
     tasks: Vec<JoinHandle<()>>,
     /// Cleanup to run after the tasks. The mutex only makes `Running` `Sync`.
@@ -131,16 +137,34 @@ impl Running {
         self
     }
 
-    /// Waits until the service has stopped. An error means that a part of it panicked.
+    /// Waits until the service has stopped, which takes at most 6 seconds after its token is cancelled. An
+    /// error means that a part of it panicked.
     pub async fn join(self) -> anyhow::Result<()> {
+        let Self { shutdown, tasks, cleanup, .. } = self;
+        let abort_handles = Vec::from_iter(tasks.iter().map(JoinHandle::abort_handle));
         let mut result = Ok(());
-        for task in self.tasks {
-            if let Err(error) = task.await {
-                result = Err(error).context("a service task failed");
+        let stop = async {
+            for task in tasks {
+                if let Err(error) = task.await
+                    && error.is_panic()
+                {
+                    result = Err(error).context("a service task failed");
+                }
             }
-        }
-        for cleanup in self.cleanup.into_inner() {
-            cleanup.await;
+            for cleanup in cleanup.into_inner() {
+                cleanup.await;
+            }
+        };
+        let time_out = async {
+            shutdown.cancelled().await;
+            tokio::time::sleep(WORKERS_TIMEOUT).await;
+            abort_handles.iter().for_each(AbortHandle::abort);
+            tokio::time::sleep(CLEANUP_TIMEOUT - WORKERS_TIMEOUT).await;
+        };
+        tokio::select! {
+            biased;
+            () = stop => {}
+            () = time_out => tracing::warn!("stopping before the database and the lock session were closed"),
         }
         result
     }
@@ -157,8 +181,8 @@ pub fn serve(listener: TcpListener, router: Router, hosts: Hosts, shutdown: Canc
     let addr = listener.local_addr().expect("a listening socket has an address");
     // Callers in this process reach the router without a socket.
     let registration = LocalRegistration::open(addr, router.clone());
-    let task = tokio::spawn(accept_loop(listener, registration, router, hosts.into(), shutdown));
-    Running { addr, tasks: vec![task], cleanup: Mutex::default() }
+    let task = tokio::spawn(accept_loop(listener, registration, router, hosts.into(), shutdown.clone()));
+    Running { addr, shutdown, tasks: vec![task], cleanup: Mutex::default() }
 }
 
 /// Accepts connections until the shutdown, and then drains the requests in progress.

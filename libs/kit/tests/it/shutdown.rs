@@ -83,6 +83,19 @@ async fn a_stream_that_never_ends_is_cut_within_five_seconds() {
 }
 
 #[tokio::test]
+async fn a_worker_and_a_cleanup_that_never_end_are_abandoned_in_turn() {
+    let mut demo = start(Router::new());
+    let (closed_tx, mut closed) = tokio::sync::oneshot::channel();
+    let running = demo.running.take().unwrap().also(tokio::spawn(std::future::pending()));
+    let running = running.finally(async { closed_tx.send(()).unwrap() }).finally(std::future::pending());
+    demo.running = Some(running);
+
+    let time = time_to_shut_down(demo).await;
+    assert!(time >= DRAIN && time < Duration::from_secs(7), "{time:?}");
+    closed.try_recv().expect("the cleanup runs after the worker is aborted");
+}
+
+#[tokio::test]
 async fn an_idle_connection_does_not_delay_shutdown() {
     let demo = start(Router::new().route("/", get(|| async { "hello" })));
     let http = http_client();

@@ -30,8 +30,9 @@ pub(super) async fn run(
     watch: bool,
 ) -> Result<u8, String> {
     // The program runs in its own process groups, so the terminal's signals reach only the judge.
-    let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()];
-    let signals: io::Result<Vec<_>> = kinds.into_iter().map(signal).collect();
+    let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::quit()];
+    let hangup = kit_output::signals::hangup().map(SignalKind::from_raw);
+    let signals: io::Result<Vec<_>> = kinds.into_iter().chain(hangup).map(signal).collect();
     let mut signals = signals.map_err(|error| error.to_string())?;
     kit_output::watch_signals().map_err(|error| error.to_string())?;
     let mut stop_signal = select_all(signals.iter_mut().map(|signal| Box::pin(signal.recv())));

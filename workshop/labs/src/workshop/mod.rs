@@ -175,17 +175,15 @@ async fn run_screens(
     }
 }
 
-/// Returns a token that a termination signal cancels. That includes SIGHUP, so that closing the terminal
-/// also stops the learner's programs.
+/// Returns a token that a termination signal cancels. That includes SIGQUIT, which would leave the learner's
+/// programs running.
 fn cancel_on_signal() -> anyhow::Result<CancellationToken> {
     let stop = service_kit::shutdown::on_signal()?;
-    for kind in [SignalKind::hangup(), SignalKind::quit()] {
-        let mut signal = signal(kind)?;
-        let stop = stop.clone();
-        tokio::spawn(async move {
-            signal.recv().await;
-            stop.cancel();
-        });
-    }
+    let mut quit = signal(SignalKind::quit())?;
+    let on_quit = stop.clone();
+    tokio::spawn(async move {
+        quit.recv().await;
+        on_quit.cancel();
+    });
     Ok(stop)
 }

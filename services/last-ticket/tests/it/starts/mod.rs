@@ -10,6 +10,7 @@ mod lifecycle;
 mod pods;
 mod ports;
 mod processes;
+mod stops;
 mod strategies;
 mod variables;
 
