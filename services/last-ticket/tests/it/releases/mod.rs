@@ -72,3 +72,4 @@ release!(format_13_v0_12_0, "format-13-v0.12.0");
 release!(format_14_v0_13_0, "format-14-v0.13.0");
 release!(format_15_v0_14_0, "format-15-v0.14.0");
 release!(format_16_v0_15_0, "format-16-v0.15.0");
+release!(format_17_v0_16_0, "format-17-v0.16.0");

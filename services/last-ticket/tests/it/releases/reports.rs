@@ -6,7 +6,8 @@ use super::Release;
 async fn a_saved_report_is_rendered_and_serves_as_a_baseline() {
     tokio::join!(
         assert_report_opens(Release("format-15-v0.14.0")),
-        assert_report_opens(Release("format-16-v0.15.0"))
+        assert_report_opens(Release("format-16-v0.15.0")),
+        assert_report_opens(Release("format-17-v0.16.0"))
     );
 }
 
