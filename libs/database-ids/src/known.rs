@@ -141,6 +141,14 @@ impl Known {
         lost.max().unwrap_or(0)
     }
 
+    /// Whether a partner still has a mark that was given up, and this database has none to replace it.
+    pub(crate) fn must_follow_accepted_loss(&self) -> bool {
+        let latest = self.own_marks.iter().map(|mark| mark.number).max();
+        let is_given_up =
+            |mark: Mark| self.ids.accepted.contains(&Accepted::LostMark(mark)) && !self.has(mark);
+        self.reports.values().any(|report| is_given_up(report.mark) && latest <= Some(report.mark.number))
+    }
+
     /// Whether a write with `partner`, which must match, has to wait for the database. That happens once per
     /// start of either instance.
     pub(crate) fn is_first_write(&self, partner: &Ids) -> bool {
@@ -165,9 +173,12 @@ impl Known {
     }
 
     /// Returns what any other header of `partner` adds. Without a sale, the two have nothing to remember.
+    /// But an accepted database replaces the one that was given up, which must not sell again.
     pub(crate) fn rows_for_renewal(&self, partner: &Ids) -> PartnerRows {
         let has_sold = self.ids.others.contains(&partner.own);
-        PartnerRows { databases: Vec::new(), mark: self.later_mark(partner).filter(|_| has_sold) }
+        let PartnerRows { mut databases, mark } = self.rows_for_write(partner);
+        databases.retain(|(id, stored)| stored.is_some_and(|stored| !stored.fits(*id)));
+        PartnerRows { databases, mark: mark.filter(|_| has_sold) }
     }
 
     /// Returns the latest mark of `partner`, if it may replace the stored one. Its owner must confirm the

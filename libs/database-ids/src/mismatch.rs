@@ -87,7 +87,7 @@ impl Votes {
             let Some((source, in_use)) = nearest else { continue };
 
             for (voter, remembered) in claims.filter(|(ids, _)| ids.service() != service) {
-                // Until the first sale with an accepted database, only its owner is sure to have its id.
+                // Until the id of an accepted database has spread, only its owner is sure to have it.
                 let may_be_outdated = source.service() != service && voter.accepts_any_of(service);
                 if remembered.fits(in_use) {
                     votes.in_favour.insert((voter.service(), in_use));

@@ -99,13 +99,13 @@ impl Partners {
         }
     }
 
-    /// Rereads the ids, and renews the mark if there were sales. The next tick retries after an error, which
-    /// the readiness check `database` reports.
+    /// Rereads the ids, and renews the mark after a sale or an accepted loss. The next tick retries after an
+    /// error, which the readiness check `database` reports.
     async fn tick(&self) {
         let Inner { cache, has_unmarked_writes, .. } = &*self.0;
         if cache.tick().await.is_ok()
             && self.may_write().is_ok()
-            && has_unmarked_writes.swap(false, SeqCst)
+            && (has_unmarked_writes.swap(false, SeqCst) || cache.snapshot().known.must_follow_accepted_loss())
             && cache.renew().await.is_err()
         {
             has_unmarked_writes.store(true, SeqCst);

@@ -5,7 +5,7 @@ use service_db::{Db, Tx, with_reader, with_tx, with_writer};
 
 use crate::id::{DatabaseId, Mark, Service};
 
-/// How many of its own marks a database keeps. A series has at most two: its first and its last. Of a
+/// How many marks a database keeps about itself. A series has at most two: its first and its last. Of a
 /// partner's marks, it keeps only the latest.
 const OWN_MARKS_KEPT: i64 = 200;
 

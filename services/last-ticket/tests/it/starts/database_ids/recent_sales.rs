@@ -120,3 +120,38 @@ async fn a_restore_in_a_running_shop_is_noticed_despite_an_immediate_sale() {
     running.stop().await.unwrap();
     shop.assert_refuses_because("the database of inventory is an older copy").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_that_was_given_up_does_not_sell_although_the_accepted_one_has_sold_nothing() {
+    for is_older_copy in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let db = testkit::sqlite();
+        let mut shop = Stopped::new(dir.path(), &db);
+        shop.sell_to("ana").await;
+        shop.back_up("old").await;
+        shop.sell_to("ben").await;
+        shop.rename("inventory", "given_up").await;
+        if is_older_copy {
+            shop.restore("old", "inventory").await;
+        }
+        shop.config.accept.accept_databases = shop.assert_refuses_because("inventory").await;
+
+        let remembered = async || {
+            let query = "select id from database_id where service = 'inventory' \
+                         union select id from database_start where id like 'inventory-%'";
+            let ids = sqlx::query_scalar::<_, String>(query);
+            ids.fetch_all(&mut connect(&shop, "checkout").await).await.unwrap()
+        };
+        let before = remembered().await;
+        let (running, _api) = shop.start().await.unwrap();
+        eventually(DEADLINE, "checkout to remember the accepted database", async || {
+            (remembered().await != before).then_some(())
+        })
+        .await;
+        running.stop().await.unwrap();
+
+        shop.rename("given_up", "inventory").await;
+        shop.config.accept.accept_databases = shop.assert_refuses_because("inventory").await;
+        shop.sell_to("cleo").await;
+    }
+}
