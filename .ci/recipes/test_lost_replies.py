@@ -6,6 +6,7 @@ import os
 import re
 import socket
 import subprocess
+import sys
 import threading
 import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -21,8 +22,9 @@ STATUSES = {"paid": 201, "refused": 409, "declined": 402, "reserved": 503}
 class StripeShop(Shop):
     """Follows the manual's table of Stripe's responses, as far as the stub gives them."""
 
-    def __init__(self, db, client, key_of):
+    def __init__(self, db, client, key_of, card):
         super().__init__(db)
+        self.card = card
         self.client = client
         self.key_of = key_of
 
@@ -30,7 +32,12 @@ class StripeShop(Shop):
         count_try, select, update = self.recipe("pay")
         if self.run(count_try, id=id).changed:
             [(card, amount)] = self.run(select, id=id).rows
-            parameters = {"payment_method": card, "amount": amount, "currency": "eur", "confirm": True}
+            parameters = {
+                "payment_method": self.card or card,
+                "amount": amount,
+                "currency": "eur",
+                "confirm": True,
+            }
             # "anything else, or a timeout: change nothing"
             with contextlib.suppress(stripe.APIConnectionError):
                 intent = self.client.v1.payment_intents.create(
@@ -70,6 +77,70 @@ def free_port():
         return server.getsockname()[1]
 
 
+def serve_shop(db, proxy_port, key_of, card=None):
+    Shop(db).create({1: 20})
+    client = stripe.StripeClient(
+        "sk_test_1", base_addresses={"api": f"http://127.0.0.1:{proxy_port}"}, max_network_retries=0
+    )
+
+    def buy(request, body):
+        shop = StripeShop(db, client, key_of, card)
+        with shop.connection:
+            buyer, key = json.loads(body)["buyer"], request.headers["Idempotency-Key"]
+            result = shop.buy(buyer, key, {1: 1})
+            ticket = {"id": str(shop.save(buyer, key, {1: 1}))} if result == "paid" else {}
+        return STATUSES[result], {"status": result, **ticket}
+
+    return serve(buy)
+
+
+@contextlib.contextmanager
+def localstripe():
+    """Runs it on loopback, and without its file in /tmp. Returns the port."""
+    code = """
+import socket, sys
+from aiohttp import web
+from localstripe.server import app, store
+type(store).dump_to_disk = lambda self: None
+web.run_app(app, sock=socket.socket(fileno=int(sys.argv[1])), print=None)"""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        socket_number = listener.fileno()
+        with subprocess.Popen(
+            [sys.executable, "-c", code, str(socket_number)], pass_fds=[socket_number]
+        ) as stub:
+            try:
+                yield listener.getsockname()[1]
+            finally:
+                stub.kill()
+
+
+@pytest.mark.parametrize("db", ["PostgreSQL"], indirect=True)
+@pytest.mark.parametrize(
+    ("key_of", "flag", "status", "verdict"),
+    [
+        (str, "--replay-keys", 0, "kept 20 charges for 20 purchases"),
+        (str, "", 2, "Add --replay-keys"),
+        (lambda id: str(uuid.uuid4()), "--replay-keys", 1, "retried with another Idempotency-Key"),
+    ],
+    ids=["as in the manual", "without the flag", "with a fresh key"],
+)
+def test_the_command_for_localstripe(db, key_of, flag, status, verdict):
+    page = (manual.DOCS / "your-service.md").read_text()
+    [command] = re.findall(
+        r"^```sh by=.ci/recipes/test_lost_replies.py\nloadtest (.*?)^```", page, re.S | re.M
+    )
+    port = free_port()
+    with localstripe() as stub_port, serve_shop(db, port, key_of, "pm_card_visa") as shop_url:
+        changes = {"http://127.0.0.1:3000": shop_url, "4001": port, "8420": stub_port, "--replay-keys": flag}
+        command = re.sub("|".join(changes), lambda found: str(changes[found[0]]), command)
+        ran = subprocess.run(
+            f'"$LOADTEST" {command}', shell=True, capture_output=True, text=True, timeout=600
+        )
+
+    assert ran.returncode == status, ran.stdout + ran.stderr
+    assert verdict in " ".join(ran.stdout.split())
+
+
 @pytest.mark.parametrize("db", ["PostgreSQL"], indirect=True)
 @pytest.mark.parametrize(
     ("key_of", "status", "verdict", "charges"),
@@ -81,13 +152,9 @@ def free_port():
     ids=["as in the manual", "with a fresh key"],
 )
 def test_the_shop_passes_only_with_the_key_of_the_manual(db, key_of, status, verdict, charges):
-    Shop(db).create({1: 20})
     port = free_port()
     assert manual.mentions(
         f"| Python ({re.match(r'[0-9]+.[0-9]+', stripe.VERSION)[0]}) | `max_network_retries=0`"
-    )
-    client = stripe.StripeClient(
-        "sk_test", base_addresses={"api": f"http://127.0.0.1:{port}"}, max_network_retries=0
     )
     intents = {}
 
@@ -97,15 +164,7 @@ def test_the_shop_passes_only_with_the_key_of_the_manual(db, key_of, status, ver
         intent = {"id": f"pi_{uuid.uuid4().hex}", "object": "payment_intent", "status": "succeeded"}
         return 200, intents.setdefault(request.headers["Idempotency-Key"], intent)
 
-    def buy(request, body):
-        shop = StripeShop(db, client, key_of)
-        with shop.connection:
-            buyer, key = json.loads(body)["buyer"], request.headers["Idempotency-Key"]
-            result = shop.buy(buyer, key, {1: 1})
-            ticket = {"id": str(shop.save(buyer, key, {1: 1}))} if result == "paid" else {}
-        return STATUSES[result], {"status": result, **ticket}
-
-    with serve(stub) as stub_url, serve(buy) as shop_url:
+    with serve(stub) as stub_url, serve_shop(db, port, key_of) as shop_url:
         flags = f"--seats 20 --charges {stub_url} --payment-proxy {port}={stub_url}".split()
         ran = subprocess.run(
             [os.environ["LOADTEST"], "race", shop_url, *flags], capture_output=True, text=True, timeout=600

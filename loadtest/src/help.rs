@@ -110,7 +110,7 @@ pub(crate) const HELP: Help = Help {
     headings: &[
         ("Purchase request", "--request --header --data --data-raw --data-binary --cookie --insecure"),
         ("Verdict", "--count --count-command --count-wait --queued --sold-text --refused-text --seat-field"),
-        ("Payments", "--charges --charges-command --payment-proxy"),
+        ("Payments", "--charges --charges-command --payment-proxy --replay-keys"),
         (
             "Load",
             "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations \

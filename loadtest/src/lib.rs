@@ -10,7 +10,8 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `commands` | runs [`compare`], [`race`], [`run`], [`sale`] and [`throughput`] |
+//! | [`race`] | looks for a race in the user's own shop, with its own cases and findings |
+//! | `commands` | runs [`compare`], [`run`], [`sale`] and [`throughput`] |
 //! | `report` | renders results: tables, charts, and HTML, Markdown and JSON files |
 //! | `explain` | puts the judge's verdict into words |
 //! | `send` | sends the buyers through goose |
@@ -26,8 +27,9 @@ pub mod experiment;
 mod explain;
 mod measurements;
 mod plan;
+pub mod race;
 mod report;
 mod send;
 pub mod target;
 
-pub use self::commands::{compare, race, run, sale, throughput};
+pub use self::commands::{compare, run, sale, throughput};

@@ -55,7 +55,11 @@ fn run(args: Args) -> anyhow::Result<u8> {
     limits::raise_nofile();
     match args.command {
         Command::Run(args) => loadtest::run::run(args),
-        Command::Race(args) => block_on_until_signal(loadtest::race::run(&args)),
+        Command::Race(args) => {
+            // goose clears a pending Ctrl-C whenever it starts a run, and each round is a new goose run.
+            goose_k6::keep_ctrl_c_from_goose();
+            block_on_until_signal(loadtest::race::run(&args))
+        }
         Command::Compare(args) => block_on(loadtest::compare::run(&args)),
         Command::Sale(args) => {
             let only_describes_goose = args.goose.list || args.goose.scenarios_list || args.goose.version;

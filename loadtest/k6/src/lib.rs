@@ -10,6 +10,7 @@
 //! | layer | modules | what they do |
 //! |---|---|---|
 //! | the test | `life_cycle` | init, `setup`, the scenarios, `teardown`, the summary: start reading here |
+//! | | [`session`] | VUs that Rust code drives instead, as in `loadtest race` |
 //! | its threads | `scenarios`, `arrivals`, `executor` | start the VUs, and run their iterations |
 //! | | `attack`, `monitor` | run the goose users; show the progress, and stop a test early |
 //! | JavaScript | `script`, `event_loop` | load and call the script |
@@ -63,6 +64,7 @@ mod recording;
 mod scenarios;
 mod schedule;
 mod script;
+pub mod session;
 mod sources;
 mod summary;
 mod test;

@@ -83,21 +83,27 @@ impl<'js> Script<'js> {
         argument: Value<'js>,
         deadline: Instant,
     ) -> Result<Value<'js>, CallError> {
-        self.vu.begin(deadline);
-        let call = || {
+        self.run(deadline, || {
             let function: Function = self.exports.get(name)?;
             let result = function.call((argument,))?;
             event_loop::finish(&self.vu, result)
-        };
-        call().map_err(|error| handle_exception(&self.vu, &self.ctx, error))
+        })
+    }
+
+    /// Runs `steps` in the engine, which interrupts them at `deadline`.
+    pub(crate) fn run<T>(
+        &self,
+        deadline: Instant,
+        steps: impl FnOnce() -> rquickjs::Result<T>,
+    ) -> Result<T, CallError> {
+        self.vu.begin(deadline);
+        steps().map_err(|error| handle_exception(&self.vu, &self.ctx, error))
     }
 
     /// Runs `steps` in the engine, and turns any error into a test failure.
     pub(crate) fn attempt<T>(&self, steps: impl FnOnce() -> rquickjs::Result<T>) -> Result<T, Failure> {
-        self.vu.begin(Instant::now() + limits::INIT_TIMEOUT);
-        steps().map_err(|error| {
-            let timeout = Exit::Script.because("the script takes too long to convert a value");
-            handle_exception(&self.vu, &self.ctx, error).into_failure(&self.vu, timeout)
+        self.run(Instant::now() + limits::INIT_TIMEOUT, steps).map_err(|error| {
+            error.into_failure(&self.vu, Exit::Script.because("the script takes too long to convert a value"))
         })
     }
 

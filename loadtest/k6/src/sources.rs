@@ -18,6 +18,8 @@ pub(crate) struct Sources {
     pub(crate) main: String,
     pub(crate) linking: Linking,
     pub(crate) bytecode: Bytecode,
+    /// The end of a path, and the source that a session supplies in place of each such file.
+    pub(crate) supplied: Option<(&'static str, &'static str)>,
     /// The JavaScript files by path, in loading order.
     modules: Mutex<IndexMap<String, Arc<str>>>,
     /// The files that the script has passed to `open`, by path.
@@ -32,6 +34,7 @@ impl Sources {
             main,
             linking: Linking::default(),
             bytecode: Bytecode::default(),
+            supplied: None,
             modules: Mutex::default(),
             data: Mutex::default(),
         }
@@ -46,7 +49,10 @@ impl Sources {
         if path.ends_with(".ts") {
             return Err(format!("{path}: TypeScript is not supported: {}", self.bundle_advice()));
         }
-        let text = read_text(if path == "-" { "/dev/stdin" } else { path })?;
+        let text = match self.supplied {
+            Some((end, source)) if Path::new(path).ends_with(end) => source.into(),
+            _ => read_text(if path == "-" { "/dev/stdin" } else { path })?,
+        };
         Ok(Arc::clone(modules.entry(path.to_owned()).or_insert(text)))
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::thread::{self, JoinHandle, Thread};
+use std::thread::{self, JoinHandle, Scope, ScopedJoinHandle, Thread};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -32,6 +32,8 @@ pub(crate) struct Test {
     /// The process's environment variables, overridden by the `-e` flags.
     pub(crate) env: BTreeMap<String, String>,
     pub(crate) hook: Option<Arc<dyn Hook>>,
+    /// Whether failed requests and exceptions are logged. A session reports them itself.
+    pub(crate) logs_failures: bool,
     pub(crate) sources: Sources,
     pub(crate) metrics: Mutex<Metrics>,
     /// `None` if no report needs it, or once the summary has begun.
@@ -88,6 +90,7 @@ impl Test {
             recording: Mutex::new((args.records || args.needs_goose_metrics()).then(Recording::default)),
             args,
             hook,
+            logs_failures: true,
             metrics: Mutex::new(Metrics::new()),
             shared_arrays: Mutex::default(),
             meetings: Meetings::default(),
@@ -124,15 +127,23 @@ impl Test {
         work: impl FnOnce(&Arc<Self>) -> Result<T, Failure> + Send + 'static,
     ) -> Result<Worker<T>, Failure> {
         let test = Arc::clone(self);
-        let thread = thread::Builder::new().stack_size(limits::THREAD_STACK_BYTES).spawn(move || {
-            test.threads.lock().push(thread::current());
-            let result = work(&test);
-            if let Err(failure) = &result {
-                test.stop(failure.clone());
-            }
-            result
-        });
-        thread.map_err(|error| Exit::Other.because(format!("cannot start a thread: {error}; use fewer VUs")))
+        let thread = thread_builder().spawn(move || test.run_thread(|| work(&test)));
+        thread.map_err(cannot_start_thread)
+    }
+
+    /// Like [`Test::spawn`], for work that borrows. A thread that cannot start stops the test.
+    pub(crate) fn spawn_in<'scope, T: Send + 'scope>(
+        &'scope self,
+        scope: &'scope Scope<'scope, '_>,
+        work: impl FnOnce() -> Result<T, Failure> + Send + 'scope,
+    ) -> Result<ScopedJoinHandle<'scope, Result<T, Failure>>, Failure> {
+        let thread = thread_builder().spawn_scoped(scope, || self.run_thread(work));
+        thread.map_err(cannot_start_thread).inspect_err(|failure| self.stop(failure.clone()))
+    }
+
+    fn run_thread<T>(&self, work: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+        self.threads.lock().push(thread::current());
+        work().inspect_err(|failure| self.stop(failure.clone()))
     }
 
     pub(crate) fn wake_all(&self) {
@@ -227,6 +238,9 @@ impl Test {
     /// Logs a failed request or an exception. k6 logs all of them. A program with a [`Hook`] prints its own
     /// report, which would be lost among thousands of identical lines if the server stops.
     pub(crate) fn log_failure(&self, level: &str, message: impl Display) {
+        if !self.logs_failures {
+            return;
+        }
         if self.hook.is_none() || self.failure_count.fetch_add(1, Ordering::Relaxed) < FAILURES_LOGGED_MAX {
             self.log(level, message);
         } else {
@@ -240,6 +254,14 @@ impl Test {
             self.log("WARN", message);
         }
     }
+}
+
+fn thread_builder() -> thread::Builder {
+    thread::Builder::new().stack_size(limits::THREAD_STACK_BYTES)
+}
+
+fn cannot_start_thread(error: std::io::Error) -> Failure {
+    Exit::Other.because(format!("cannot start a thread: {error}; use fewer VUs"))
 }
 
 /// A thread started by [`Test::spawn`].

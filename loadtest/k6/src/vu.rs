@@ -16,7 +16,7 @@ use rquickjs::{Object, Persistent};
 
 use crate::events::Events;
 use crate::failure::Failure;
-use crate::http::{ExpectedStatuses, Jar};
+use crate::http::{Exchange, ExpectedStatuses, Jar};
 use crate::limits;
 use crate::meeting::Event;
 use crate::metrics::{BuiltIn, Metrics, Tags};
@@ -40,6 +40,8 @@ pub(crate) struct Vu {
     pub(crate) jar: RefCell<Jar>,
     /// Passes a request's `jar` parameter from JavaScript back to Rust while the parameters are read.
     pub(crate) selected_jar: Cell<Option<Jar>>,
+    /// Passes a response object's request and response back to Rust in the same way.
+    pub(crate) selected_exchange: Cell<Option<Box<Exchange>>>,
     /// The statuses that count as a success. `http.setResponseCallback` replaces them.
     pub(crate) expected: RefCell<Option<ExpectedStatuses>>,
     /// The generator behind `Math.random`.
@@ -96,6 +98,7 @@ impl Vu {
             outbox: Rc::new(Outbox::new(id)),
             jar: RefCell::default(),
             selected_jar: Cell::default(),
+            selected_exchange: Cell::default(),
             expected: RefCell::new(Some(std::iter::once(200..=399).collect())),
             random: RefCell::new(SmallRng::seed_from_u64(rand::random())),
             has_aborted: Cell::new(false),

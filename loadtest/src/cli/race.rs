@@ -175,6 +175,11 @@ pub struct RaceArgs {
     #[arg(value_name = "[ADDRESS:]PORT=URL")]
     pub payment_proxy: Option<String>,
 
+    /// Let the payment proxy return a key's first reply, as a payment gateway does, for a stub that ignores
+    /// idempotency keys
+    #[arg(long, env = "LOADTEST_RACE_REPLAY_KEYS", value_parser = FalseyValueParser::new())]
+    pub replay_keys: bool,
+
     /// How long a count must be stable to be final; 5 times as long while tickets are missing or the charges
     /// are off (max 20) [default: 2]
     #[arg(long, env = "LOADTEST_RACE_COUNT_WAIT", value_name = "SECONDS")]
@@ -221,8 +226,7 @@ pub struct RaceArgs {
     #[arg(long, env = "LOADTEST_RACE_REPORT_FILE", value_name = "FILE", conflicts_with = "init")]
     pub report_file: Vec<PathBuf>,
 
-    /// Create a script for extra steps such as a login, with its modules in a `race` folder, and exit
-    /// [default: own-shop.js]
+    /// Create a script for extra steps such as a login, and exit [default: own-shop.js]
     #[arg(long, env = "LOADTEST_RACE_INIT", value_name = "FILE", conflicts_with = "script")]
     #[arg(num_args = 0..=1, default_missing_value = "own-shop.js")]
     pub init: Option<PathBuf>,

@@ -5,7 +5,6 @@
 pub mod compare;
 mod k6_outcome;
 mod load_test;
-pub mod race;
 mod results;
 pub mod run;
 pub mod sale;

@@ -3,6 +3,8 @@
 //! The exit status, terminal output and reports all come from it, so they cannot disagree. `report` renders
 //! it.
 
+use std::time::Duration;
+
 use buyers::Verdict;
 use buyers::judge::{Check, EXIT_INCOMPLETE, EXIT_THRESHOLD, Kind, RunVerdict};
 use chrono::{DateTime, SubsecRound as _, Utc};
@@ -24,6 +26,9 @@ pub(crate) struct Conclusion {
     /// Present only for `sale` and `compare` runs that got as far as the audit.
     #[serde(rename = "story", default, skip_serializing_if = "Option::is_none")]
     pub(crate) explanation: Option<Explanation>,
+    /// How long each of the checks took, if that was measured. Only JUnit XML has it.
+    #[serde(skip)]
+    pub(crate) times: Vec<Duration>,
 }
 
 impl Conclusion {
@@ -53,7 +58,8 @@ impl Conclusion {
     }
 
     pub(crate) fn new(verdict: Verdict, exit_status: Option<u8>, reason: String, checks: Vec<Check>) -> Self {
-        Self { verdict, exit_status, reason, date: Utc::now().trunc_subsecs(0), checks, explanation: None }
+        let date = Utc::now().trunc_subsecs(0);
+        Self { verdict, exit_status, reason, date, checks, explanation: None, times: Vec::new() }
     }
 
     /// Returns the exit status. A run that is still in progress counts as incomplete.

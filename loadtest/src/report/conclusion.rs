@@ -48,7 +48,7 @@ impl Banner<'_> {
 impl Conclusion {
     /// Renders each check as a test case.
     pub(super) fn junit(&self) -> String {
-        let cases = self.checks.iter().map(|check| Case {
+        let cases = self.checks.iter().enumerate().map(|(index, check)| Case {
             name: check.rule.clone(),
             result: match check.verdict {
                 Verdict::Pass => CaseResult::Pass,
@@ -57,6 +57,7 @@ impl Conclusion {
                 Verdict::Skipped | Verdict::Untested => CaseResult::Skipped,
             },
             message: check.observed.clone(),
+            time: self.times.get(index).copied(),
         });
         junit::document("loadtest", &cases.collect::<Vec<_>>())
     }

@@ -19,8 +19,8 @@ use rustix::stdio::{dup2_stderr, dup2_stdout, stderr, stdout};
 /// The prefix of the line that goose prints when it starts waiting for Ctrl-C.
 const DASHBOARD_WAIT_PREFIX: &str = "Run finished.";
 
-/// Restores stdout and stderr on drop. Do not spawn a process while it exists, because the child would keep
-/// the pipes open.
+/// Restores stdout and stderr on drop. A process that is spawned while it exists must not inherit them,
+/// because it would keep the pipes open.
 pub(crate) struct OutputFilter {
     /// The pipes of stdout and stderr. An `Option`, so that `drop` can drain them before it reads
     /// `has_triggered_killswitch`.

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Returns what checkout knows after it has read these marks of its own.
+/// Returns what checkout knows after it has read these marks about itself.
 fn checkout_with(marks: &[Mark]) -> Known {
     let own = marks[0].database;
     let mut known = Known::new(own, Vec::new());

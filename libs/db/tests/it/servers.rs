@@ -58,7 +58,7 @@ async fn assert_a_root_certificate_is_checked(server: &TestDb, openssl: &Path, d
         assert!(error.contains("has not signed the server's certificate"), "{mode}: {error}");
     }
     let wait = Db::server_wait(&format!("{base_url}?sslmode=verify-ca&{wrong_ca}"), DEADLINE).unwrap();
-    wait.unwrap().until_running().await.expect("a refused certificate is no reason to wait");
+    wait.unwrap().until_running().await.expect("a refused certificate is not a reason to wait");
 
     // With an empty file, the driver has no CA at all. So it adds no public ones.
     std::fs::write(dir.join("empty"), "").unwrap();

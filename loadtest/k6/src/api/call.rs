@@ -43,7 +43,7 @@ impl<'js> Call<'js> {
     }
 
     /// Returns an argument, or `undefined` if it is missing.
-    pub(super) fn arg(&self, index: usize) -> Value<'js> {
+    pub(crate) fn arg(&self, index: usize) -> Value<'js> {
         self.args.get(index).cloned().unwrap_or_else(|| Value::new_undefined(self.ctx.clone()))
     }
 
@@ -52,7 +52,7 @@ impl<'js> Call<'js> {
         non_nullish(self.arg(index)).as_ref().map_or(Ok(String::new()), text)
     }
 
-    pub(super) fn number(&self, index: usize) -> Result<f64> {
+    pub(crate) fn number(&self, index: usize) -> Result<f64> {
         Ok(self.arg(index).get::<Coerced<f64>>()?.0)
     }
 
@@ -79,7 +79,7 @@ impl<'js> Call<'js> {
 /// Functions and objects for the script.
 impl<'js> Call<'js> {
     /// Wraps a Rust closure as a JavaScript function, which throws if the virtual user has been interrupted.
-    pub(super) fn function(&self, body: impl Fn(&Self) -> Result<Value<'js>> + 'js) -> Result<Function<'js>> {
+    pub(crate) fn function(&self, body: impl Fn(&Self) -> Result<Value<'js>> + 'js) -> Result<Function<'js>> {
         let vu = Rc::clone(&self.vu);
         Function::new(
             self.ctx.clone(),
@@ -189,7 +189,7 @@ impl<'js> Call<'js> {
 /// Errors.
 impl Call<'_> {
     /// Throws a JavaScript `Error`, which the script can catch.
-    pub(super) fn error(&self, message: impl Display) -> Error {
+    pub(crate) fn error(&self, message: impl Display) -> Error {
         Exception::throw_message(&self.ctx, &message.to_string())
     }
 

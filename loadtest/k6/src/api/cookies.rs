@@ -39,7 +39,7 @@ const METHODS: [(&str, Method); 4] = [
 ];
 
 /// Wraps a jar in a JavaScript `CookieJar` object.
-pub(super) fn object<'js>(call: &Call<'js>, jar: &Jar) -> Result<Value<'js>> {
+pub(crate) fn object<'js>(call: &Call<'js>, jar: &Jar) -> Result<Value<'js>> {
     let object = Object::new(call.ctx.clone())?;
     for (name, method) in METHODS {
         let jar = Rc::clone(jar);

@@ -98,7 +98,7 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 }
 
 /// Reads a URL, `[method, url, body, params]`, or an object with these four members.
-fn batch_item<'js>(call: &Call<'js>, item: Value<'js>) -> Result<Params> {
+pub(crate) fn batch_item<'js>(call: &Call<'js>, item: Value<'js>) -> Result<Params> {
     // An object with `clean_url` is a URL from `http.url`.
     let parts = match item.as_object() {
         Some(parts) if !parts.contains_key("clean_url")? => parts,

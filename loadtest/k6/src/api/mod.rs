@@ -30,7 +30,10 @@ mod timers;
 
 pub(crate) use self::call::{Call, bytes, stack_locations, to_json};
 pub(crate) use self::commonjs::forget_modules;
+pub(crate) use self::cookies::object as jar_object;
 pub(crate) use self::globals::{install_globals, set_env};
+pub(crate) use self::http::batch_item;
 pub(crate) use self::imports::{Imports, run_main};
-pub(crate) use self::response::response;
+pub(crate) use self::params::defaults as default_params;
+pub(crate) use self::response::{exchange_of, response};
 pub(crate) use self::setup_data::SetupData;

@@ -11,6 +11,7 @@ use super::{body, cookies, response};
 use crate::field::parse_duration;
 use crate::http::{ExpectedStatuses, RequestError};
 use crate::transfer::{BodyType, Params};
+use crate::vu::Vu;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -18,9 +19,21 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// is caught and stored in [`Params::argument_error`].
 pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Params> {
     call.not_in_init("a request")?;
-    let vu = &call.vu;
-    let options = &call.vu.test.options().http;
-    let mut params = Params {
+    let mut params = defaults(&call.vu, method);
+    match apply_arguments(call, &mut params, args) {
+        Err(error) if error.is_exception() && !call.vu.is_interrupted() => {
+            params.argument_error = Some(RequestError::other(text(&call.ctx.catch())?));
+        }
+        result => result?,
+    }
+    params.read_jar();
+    Ok(params)
+}
+
+/// Returns the parameters that follow from the options and the virtual user.
+pub(crate) fn defaults(vu: &Vu, method: &str) -> Params {
+    let options = &vu.test.options().http;
+    Params {
         method: method.to_owned(),
         url: String::new(),
         body: Bytes::new(),
@@ -37,16 +50,7 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
         throws: options.throws,
         is_only_request: false,
         argument_error: None,
-    };
-
-    match apply_arguments(call, &mut params, args) {
-        Err(error) if error.is_exception() && !vu.is_interrupted() => {
-            params.argument_error = Some(RequestError::other(text(&call.ctx.catch())?));
-        }
-        result => result?,
     }
-    params.read_jar();
-    Ok(params)
 }
 
 /// Overrides the defaults in `params` with the script's arguments.

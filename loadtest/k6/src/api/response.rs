@@ -6,17 +6,15 @@
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, UTF_8};
-use mime::{CHARSET, Mime};
 use reqwest::StatusCode;
-use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName};
+use reqwest::header::{HeaderMap, HeaderName};
 use rquickjs::function::This;
 use rquickjs::object::{Accessor, Property};
 use rquickjs::{Function, Null, Object, Persistent, Result, Value};
 
 use super::call::{Call, bytes, non_nullish};
 use super::cookies;
-use crate::http::Reply;
+use crate::http::{Exchange, Reply};
 use crate::metrics::ms;
 use crate::transfer::{BodyType, Transfer};
 use crate::vu::ResponseClass;
@@ -27,8 +25,8 @@ const JSON_CACHE_KEY: &str = "__json";
 const BUILD_KEY: &str = "__build";
 /// The index with which that function builds the list of redirects, which is not a member.
 const REDIRECTS_INDEX: usize = LAZY_MEMBERS.len();
-/// The index with which it decodes a body that is not UTF-8.
-const DECODED_BODY_INDEX: usize = REDIRECTS_INDEX + 1;
+/// The index with which it passes the transfer to [`exchange_of`].
+const EXCHANGE_INDEX: usize = REDIRECTS_INDEX + 1;
 
 type BuildMember = for<'js> fn(&Call<'js>, &Transfer) -> Result<Value<'js>>;
 
@@ -75,7 +73,7 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
         BodyType::Text => match str::from_utf8(&bytes) {
             Ok(text) => call.to_js(text),
             Err(_) => {
-                // Only `text_of` needs these bytes again.
+                // Only `exchange_of` needs these bytes again.
                 reply.body = bytes;
                 call.to_js(&*String::from_utf8_lossy(&reply.body))
             }
@@ -90,15 +88,18 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
     let build = call.function(move |call| match call.number(0)? as usize {
         index @ ..REDIRECTS_INDEX => LAZY_MEMBERS[index].1(call, &transfer),
         REDIRECTS_INDEX => redirects(call, &transfer),
-        DECODED_BODY_INDEX if !transfer.reply.body.is_empty() => call.to_js(&*decode(&transfer.reply)),
+        EXCHANGE_INDEX => {
+            call.vu.selected_exchange.set(Some(Box::new(transfer.exchange())));
+            call.to_js(())
+        }
         _ => call.to_js(()),
     });
     response.prop(BUILD_KEY, Property::from(build?))?;
     call.proxy(response, traps)
 }
 
-/// `http.redirectsOf(response)`, which k6 lacks. `loadtest race` needs it, and a new member would make the
-/// response differ from k6's. Returns `undefined` for any other value.
+/// `http.redirectsOf(response)`, which k6 lacks. A new member would make the response differ from k6's.
+/// Returns `undefined` for any other value.
 pub(super) fn redirects_of<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let Some(response) = call.arg(0).into_object() else { return call.to_js(()) };
     match response.get::<_, Option<Function>>(BUILD_KEY)? {
@@ -109,16 +110,20 @@ pub(super) fn redirects_of<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 
 /// `http.textOf(response)`, which k6 lacks: a text body in its declared charset, with HTML entities resolved.
 pub(super) fn text_of<'js>(call: &Call<'js>) -> Result<Value<'js>> {
-    let response: Object = call.arg(0).get()?;
-    let decoded: Option<String> = response.get::<_, Function>(BUILD_KEY)?.call((DECODED_BODY_INDEX,))?;
-    let text = decoded.map_or_else(|| response.get("body"), Ok)?;
-    call.to_js(&*html_escape::decode_html_entities(&text))
+    let exchange = exchange_of(call, &call.arg(0))?.ok_or_else(|| call.error("textOf() needs a response"))?;
+    call.to_js(exchange.decoded_body())
 }
 
-fn decode(reply: &Reply) -> Cow<'_, str> {
-    let mime = reply.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.parse::<Mime>().ok());
-    let encoding = mime.and_then(|mime| Encoding::for_label(mime.get_param(CHARSET)?.as_str().as_bytes()));
-    encoding.unwrap_or(UTF_8).decode(&reply.body).0
+/// Returns the request and response behind a response object, or `None` for any other value.
+pub(crate) fn exchange_of<'js>(call: &Call<'js>, value: &Value<'js>) -> Result<Option<Exchange>> {
+    let Some(response) = value.as_object() else { return Ok(None) };
+    let Some(build) = response.get::<_, Option<Function>>(BUILD_KEY)? else { return Ok(None) };
+    build.call::<_, ()>((EXCHANGE_INDEX,))?;
+    let Some(mut exchange) = call.vu.selected_exchange.take() else { return Ok(None) };
+    if let Some(body) = non_nullish(response.get("body")?).filter(|_| exchange.body.is_empty()) {
+        exchange.body = bytes(&body)?;
+    }
+    Ok(Some(*exchange))
 }
 
 /// Lists the redirects that were followed, each as `{ status, url }`. A login is redacted, because

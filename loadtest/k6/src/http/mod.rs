@@ -6,6 +6,7 @@
 mod connections;
 pub(crate) mod cookies;
 mod encoding;
+mod exchange;
 mod last_byte_sync;
 mod overlap;
 mod reply;
@@ -14,6 +15,7 @@ mod users;
 
 pub(crate) use self::connections::{Connection, Connections};
 pub(crate) use self::cookies::Jar;
+pub use self::exchange::Exchange;
 pub(crate) use self::last_byte_sync::SyncHandle;
 pub(crate) use self::overlap::OverlapStats;
 pub(crate) use self::reply::{BodyPolicy, Reply, RequestError};

@@ -177,7 +177,7 @@ impl RequestError {
     // k6's error codes.
     const OTHER: u16 = 1000;
     pub(crate) const INVALID_URL: u16 = 1020;
-    const TIMEOUT: u16 = 1050;
+    pub(crate) const TIMEOUT: u16 = 1050;
     const NO_SUCH_HOST: u16 = 1101;
     const CONNECTION_REFUSED: u16 = 1212;
     const CONNECTION_RESET: u16 = 1220;

@@ -1,5 +1,7 @@
 //! Writes test results as JUnit XML, the format that CI systems display.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use super::json::members;
@@ -12,6 +14,8 @@ pub struct Case {
     pub result: CaseResult,
     /// The reason for any result but a pass.
     pub message: String,
+    /// How long the test took, if that was measured.
+    pub time: Option<Duration>,
 }
 
 /// The results that JUnit distinguishes.
@@ -39,7 +43,7 @@ pub fn document(suite: &str, cases: &[Case]) -> String {
         }
     }
 
-    let cases: String = cases.iter().map(Case::element).collect();
+    let cases: String = cases.iter().map(|case| case.element(suite)).collect();
     let suite = format!("<testsuite name=\"{}\" {counts}>\n{cases}</testsuite>", escape(suite));
     format!("<?xml version=\"1.0\"?>\n<testsuites {counts}>\n{suite}\n</testsuites>\n")
 }
@@ -52,26 +56,31 @@ pub(crate) fn threshold_cases(data: &Value) -> Vec<Case> {
             name: format!("{metric_name} - {source}"),
             result: if verdict["ok"] == true { CaseResult::Pass } else { CaseResult::Failure },
             message: "failed".to_owned(),
+            time: None,
         }));
     }
     cases
 }
 
 impl Case {
-    fn element(&self) -> String {
-        let child = |tag| format!("<{tag} message=\"{}\"/>", escape(&self.message));
+    fn element(&self, suite: &str) -> String {
+        // GitLab shows an element's content, and other systems its `message`.
+        let message = escape(&self.message);
+        let child = |tag| format!("<{tag} message=\"{message}\">{message}</{tag}>");
         let content = match self.result {
             CaseResult::Pass => String::new(),
             CaseResult::Failure => child("failure"),
             CaseResult::Error => child("error"),
             CaseResult::Skipped => child("skipped"),
         };
-        format!("<testcase name=\"{}\">{content}</testcase>\n", escape(&self.name))
+        let names = format!("name=\"{}\" classname=\"{}\"", escape(&self.name), escape(suite));
+        let time = self.time.map_or_default(|time| format!(" time=\"{:.3}\"", time.as_secs_f64()));
+        format!("<testcase {names}{time}>{content}</testcase>\n")
     }
 }
 
-/// Escapes an attribute's value. A parser would turn a literal line break into a space, and XML cannot
-/// represent most other control characters.
+/// Escapes an attribute's value or an element's text. A parser would turn a literal line break in an
+/// attribute into a space, and XML cannot represent most other control characters.
 fn escape(text: &str) -> String {
     let is_illegal = |c: char| (c < ' ' && c != '\n') || matches!(c, '\u{fffe}' | '\u{ffff}');
     html_escape::encode_double_quoted_attribute(text).replace(is_illegal, " ").replace('\n', "&#10;")

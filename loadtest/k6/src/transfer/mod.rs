@@ -15,7 +15,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 pub(crate) use self::params::{BodyType, Cookie, Params};
 use crate::http::cookies::response_cookies;
 use crate::http::{
-    BodyPolicy, Caller, Connection, Job, Reply, Request, RequestError, is_expected, size_of_headers,
+    BodyPolicy, Caller, Connection, Exchange, Job, Reply, Request, RequestError, is_expected, size_of_headers,
 };
 use crate::metrics::{BuiltIn, ms};
 use crate::options::HttpOptions;
@@ -88,6 +88,23 @@ impl Transfer {
         self.receive(test);
         if self.pending.is_some() {
             test.counts.abandoned_requests.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        }
+    }
+
+    /// Copies the request and the response of a finished self.
+    pub(crate) fn exchange(&self) -> Exchange {
+        let Self { reply, sent, .. } = self;
+        Exchange {
+            request_url: self.first_url.clone(),
+            request_headers: sent.first().map(|first| first.headers.clone()).unwrap_or_default(),
+            request_body: sent.first().map(|first| first.body.clone()).unwrap_or_default(),
+            redirects: self.redirects.clone(),
+            url: self.params.url.clone(),
+            status: reply.status,
+            headers: reply.headers.clone(),
+            body: reply.body.clone(),
+            error: reply.error.as_ref().map(|error| error.text.clone()),
+            has_timed_out: reply.error_code() == RequestError::TIMEOUT,
         }
     }
 

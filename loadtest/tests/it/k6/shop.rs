@@ -74,7 +74,6 @@ async fn the_scripts_of_this_repository_report_their_checks_metrics_and_purchase
         ("ramp.js", "--vus 1 --iterations 1"),
         ("steady-buyers.js", "-e BUYERS=1 -e SALE_SECONDS=0.1"),
         ("ready.js", "--iterations 1"),
-        ("own-shop.js", "-e BUYERS=2"),
     ];
     let files = std::fs::read_dir(SCRIPTS).unwrap().map(|entry| entry.unwrap().path());
     assert_eq!(files.filter(|path| path.extension() == Some("js".as_ref())).count(), cases.len());
@@ -86,11 +85,11 @@ async fn the_scripts_of_this_repository_report_their_checks_metrics_and_purchase
         // The toy shop has no readiness check.
         let ready_server = spawn_server(axum::Router::new().fallback(async || "ready")).await;
         let url = if name == "ready.js" { ready_server } else { toy.base() };
-        let args = format!("run {flags} {REPORT_FLAGS} -e BASE_URL={url} -e URL={url}/buy");
+        let args = format!("run {flags} {REPORT_FLAGS} -e BASE_URL={url}");
         let (_, output) = run(command(&args, dir.path()).arg(Path::new(SCRIPTS).join(name))).await;
         assert_reports_match_summary(dir.path(), &output);
 
-        if !matches!(name, "ready.js" | "own-shop.js") {
+        if name != "ready.js" {
             let purchases = &crate::read_report(dir.path())["metrics"]["http_req_duration{name:purchase}"];
             assert!(purchases["med"].as_f64() > Some(0.0), "{name}: {purchases}");
         }

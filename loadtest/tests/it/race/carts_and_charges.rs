@@ -207,7 +207,7 @@ async fn a_charges_command_that_fails_is_an_error_before_the_run_and_unknown_aft
     let cases = [
         ("echo secret; exit 2", exit::ERROR, "--charges-command: the command failed"),
         ("[ ! -e called ] && touch called && echo 0", exit::UNKNOWN, "The charges could not be counted"),
-        ("[ -e called ] && echo 10 || { touch called; echo 0; }", exit::OK, "10 charges"),
+        ("echo >>calls; [ $(wc -l <calls) -gt 2 ] && echo 10 || echo 0", exit::OK, "10 charges"),
     ];
     for_each_concurrent(cases, async |(shell_command, expected_status, message)| {
         let (shop, folder) = (Shop::start(RIGHT).await, tempfile::tempdir().unwrap());
@@ -255,27 +255,13 @@ async fn each_round_of_a_script_with_carts_has_one_that_is_too_large_but_the_res
 #[tokio::test]
 async fn options_that_cannot_work_are_rejected_before_the_first_purchase() {
     let shop = Shop::start(RIGHT).await;
-    // (flags, a line of a script whose modules know neither carts nor charges, message)
     let cases = [
-        ("--seats 10 -d {quantity},{seat}", None, "cannot be tested in one run"),
-        ("--seats 8 -d {quantity}", None, "--seats must be at least 9"),
-        ("--seats 10 -d {quantity} --twice 3", None, "--seats must be at least 11"),
-        ("--seats 10 -d {quantity}", Some(""), "would ignore {quantity}"),
-        ("--seats 10 --charges SHOP/charges", Some(""), "would ignore --charges"),
-        ("--seats 10 --charges-command true", Some(""), "would ignore --charges"),
-        ("--seats 10", Some("hasCarts: true,"), "would ignore hasCarts"),
-        ("--seats 10", Some("countCharges() {},"), "would ignore countCharges()"),
+        ("--seats 10 -d {quantity},{seat}", "cannot be tested in one run"),
+        ("--seats 8 -d {quantity}", "--seats must be at least 9"),
+        ("--seats 10 -d {quantity} --twice 3", "--seats must be at least 11"),
     ];
-    for_each_concurrent(cases, async |(flags, step, message)| {
-        let folder = tempfile::tempdir().unwrap();
-        let mut args = format!("race SHOP/buy/1/1 {flags}").replace("SHOP", &shop.origin);
-        if let Some(step) = step {
-            fs::create_dir(folder.path().join("race")).unwrap();
-            fs::write(folder.path().join("race/settings.js"), "ROUND SEAT_FIELD").unwrap();
-            fs::write(folder.path().join("old.js"), format!("// race/run.js\n{step}")).unwrap();
-            args += " --script old.js";
-        }
-        let (status, output) = loadtest(&args, folder.path()).await;
+    for_each_concurrent(cases, async |(flags, message)| {
+        let (status, output) = loadtest(&format!("race {}/buy/1/1 {flags}", shop.origin), "/".as_ref()).await;
         assert_eq!(status, Some(exit::ERROR), "{output}");
         assert!(has_phrase(&output, message), "{output}");
     })

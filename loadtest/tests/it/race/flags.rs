@@ -2,7 +2,7 @@
 
 use ::loadtest::cli::{Args, Command};
 
-use super::shop::{CORRECT, Keys, Shop, ShopSpec, Stock, Trouble};
+use super::shop::{CORRECT, Keys, Request, Shop, ShopSpec, Stock, Trouble};
 use crate::{command, exit, for_each_concurrent, has_phrase, loadtest, run};
 
 const ONE_SEAT: ShopSpec = ShopSpec { seats: 1, ..CORRECT };
@@ -147,43 +147,36 @@ async fn a_stray_argument_is_not_taken_for_a_host() {
 }
 
 #[tokio::test]
-async fn scripts_share_their_modules_and_a_changed_module_is_kept() {
-    let folder = tempfile::tempdir().unwrap();
-    for args in ["race --init a.js", "race --init b.js"] {
-        let (status, _) = loadtest(args, folder.path()).await;
-        assert_eq!(status, Some(exit::OK));
+async fn init_writes_only_the_script_and_a_folder_of_modules_is_ignored() {
+    let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
+    assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
+    assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 1);
+
+    std::fs::create_dir(folder.path().join("race")).unwrap();
+    std::fs::write(folder.path().join("race/run.js"), "throw 'stale';").unwrap();
+    let (status, output) =
+        loadtest(&format!("race {} --script own-shop.js", shop.flags()), folder.path()).await;
+    assert_eq!(status, Some(exit::OK), "{output}");
+}
+
+#[tokio::test]
+async fn each_buyer_has_its_own_body_and_headers() {
+    let shop = Shop::start(ONE_SEAT).await;
+    let url = &shop.url;
+    let flags = "--seats 1 --buyers 4 -d {buyer}/{key} -H X-User:ü:{buyer} -H Content-Type:a/b -H Cookie:a=1 \
+        -H cookie:b=2";
+    // The comma inside the query must not split the first URL.
+    let (status, output) = loadtest(&format!("race {url}?a=1,2 {url} {flags}"), "/".as_ref()).await;
+    assert_eq!(status, Some(exit::OK), "{output}");
+
+    let requests = shop.requests.lock().unwrap();
+    assert_eq!(requests.len(), 5, "4 concurrent buyers, and one after them");
+    for Request { headers, body, .. } in requests.iter() {
+        let (buyer, key) = body.split_once('/').unwrap();
+        let sent = ["x-user", "idempotency-key", "content-type", "cookie"]
+            .map(|name| str::from_utf8(headers[name].as_bytes()).unwrap());
+        assert_eq!(sent, [&format!("ü:{buyer}"), key, "a/b", "a=1; b=2"]);
     }
-    std::fs::write(folder.path().join("race/run.js"), "mine").unwrap();
-    let (status, _) = loadtest("race --init c.js", folder.path()).await;
-    assert_eq!(status, Some(exit::ERROR));
-    assert_eq!(std::fs::read(folder.path().join("race/run.js")).unwrap(), b"mine");
-}
-
-#[tokio::test]
-async fn init_fails_if_a_folder_has_the_name_of_a_module() {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::create_dir_all(folder.path().join("race/run.js")).unwrap();
-    let (status, output) = loadtest("race --init", folder.path()).await;
-    assert_eq!(status, Some(exit::ERROR), "{output}");
-    assert!(!output.contains("Wrote"), "{output}");
-}
-
-#[tokio::test]
-#[ignore = "slow"]
-async fn a_script_with_other_modules_runs_with_a_warning() {
-    for_each_concurrent(["", "// another release"], async |change| {
-        let shop = Shop::start(ONE_SEAT).await;
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
-
-        let module = folder.path().join("race/verdict.js");
-        std::fs::write(&module, std::fs::read_to_string(&module).unwrap() + change).unwrap();
-        let (status, output) =
-            loadtest(&format!("race {} --script own-shop.js", shop.flags()), folder.path()).await;
-        assert_eq!(status, Some(exit::OK), "{output}");
-        assert_eq!(output.contains("rules of this release"), !change.is_empty(), "{output}");
-    })
-    .await;
 }
 
 #[tokio::test]
@@ -191,8 +184,7 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
     let shop = Shop::start(ONE_SEAT).await;
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("other.js"), "export default () => {};").unwrap();
-    // This script's modules know neither resets nor seat fields.
-    std::fs::write(folder.path().join("old.js"), "import './race/run.js';").unwrap();
+    std::fs::write(folder.path().join("idle.js"), "import './race/run.js';").unwrap();
     // The error must name the first flag of each case.
     let cases = [
         "--buyers 2",
@@ -204,14 +196,15 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
         "-d {} -d {}",
         "-X /",
         "-e SEATS=1",
+        "-e ROUND=0",
         "-e http://127.0.0.1/?token=secret",
         "--script other.js",
         "--script missing.js",
         "--init /",
         "--count /sold?secret",
         "--script /dev/zero",
-        "--script old.js --reset-command true",
-        "--script old.js --seat-field seat",
+        "--script idle.js --reset-command true",
+        "--replay-keys",
         "--rounds 2",
         "--reset /reset?secret",
         "--twice 2 --reset-command true",
@@ -261,7 +254,12 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
         (hides_oversell, count, exit::VIOLATION, "sold 4 tickets for 1 seat"),
         (ONE_SEAT, cart, exit::OK, "No oversell"),
         (ONE_SEAT, &cart_without_tag, exit::UNKNOWN, "give it the tag"),
-        (ONE_SEAT, "prepare() { throw 'no login'; },", exit::UNKNOWN, "step failed: no login"),
+        (
+            ONE_SEAT,
+            "prepare() { throw 'no login'; },",
+            exit::UNKNOWN,
+            r#"step failed: own-shop.js: uncaught "no login""#,
+        ),
         (ONE_SEAT, "reset() { missing(); },", exit::ERROR, "own-shop.js:"),
     ];
 

@@ -39,11 +39,11 @@ async fn race(spec: Spec, flags: &str) -> (i32, String) {
     for (claim, is_true) in [
         ("Overcharged:", is_overcharged),
         (PASSED, !is_overcharged && is_right(spec)),
-        (LAST_RETRY, is_late || spec.library_retries > 5),
+        (LAST_RETRY, is_late || spec.library_retries > 5 || spec.flow == Flow::ChargeImpatiently),
         (ANOTHER_KEY, matches!(spec.handling, Handling::FreshKey | Handling::LeaksSeat)),
         (NO_KEY, spec.handling == Handling::NoKey),
         (GAVE_UP, matches!(spec.handling, Handling::GivesUp(_))),
-        (STUB_IGNORES_KEYS, matches!(spec.stub, Stub::IgnoresKeys | Stub::Constant)),
+        (STUB_IGNORES_KEYS, matches!(spec.stub, Stub::IgnoresKeys | Stub::Constant | Stub::RejectsRepeats)),
         (RATE_LIMIT, false),
         ("Oversold:", false),
         ("Not idempotent:", false),
@@ -69,7 +69,8 @@ async fn race(spec: Spec, flags: &str) -> (i32, String) {
 }
 
 fn is_right(spec: Spec) -> bool {
-    matches!(spec.handling, Handling::Resumes | Handling::Voids | Handling::ReconcilesLater)
+    use Handling::*;
+    matches!(spec.handling, Resumes | Voids | ReconcilesLater | Asks | Confirms)
 }
 
 /// Each case has a shop, more flags, an exit status and a message.
@@ -87,23 +88,56 @@ fn with(handling: Handling) -> Spec {
 }
 
 #[tokio::test]
+async fn a_fresh_key_fails_and_a_stable_one_passes() {
+    let fresh_key = format!("/v1/charges was lost, and the shop {ANOTHER_KEY}");
+    assert_cases(&[
+        (RIGHT, "", exit::OK, PASSED),
+        (with(Handling::FreshKey), "", exit::VIOLATION, &fresh_key),
+    ])
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
 async fn each_way_to_handle_a_lost_reply_gets_its_verdict() {
     let captures = Spec { flow: Flow::AuthorizeAndCapture, ..with(Handling::FreshKey) };
     assert_cases(&[
-        (RIGHT, "", exit::OK, PASSED),
-        (
-            with(Handling::FreshKey),
-            "",
-            exit::VIOLATION,
-            &format!("/v1/charges was lost, and the shop {ANOTHER_KEY}"),
-        ),
         (Spec { library_retries: 6, ..RIGHT }, "", exit::OK, LAST_RETRY),
         (captures, "", exit::VIOLATION, "/capture was lost"),
         (with(Handling::NoKey), "", exit::VIOLATION, NO_KEY),
         (with(Handling::GivesUp(402)), "", exit::VIOLATION, GAVE_UP),
-        (Spec { stub: Stub::IgnoresKeys, ..RIGHT }, "", exit::UNKNOWN, STUB_IGNORES_KEYS),
         (with(Handling::ReconcilesLater), "", exit::UNKNOWN, "no other buyer got the seat"),
+        (with(Handling::Confirms), "", exit::OK, "a later retry was not tested"),
+        (Spec { flow: Flow::ChargeAfterResponse, ..with(Handling::Asks) }, COUNT, exit::OK, PASSED),
+        (
+            Spec { flow: Flow::ChargeWithTimestamp, ..with(Handling::FreshKey) },
+            "",
+            exit::VIOLATION,
+            ANOTHER_KEY,
+        ),
+        (Spec { flow: Flow::ChargeImpatiently, ..RIGHT }, "", exit::OK, PASSED),
         (Spec { flow: Flow::Direct, ..RIGHT }, "", exit::UNKNOWN, "payment URL to http://127.0.0.1:"),
+    ])
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_stub_neither_hides_a_fresh_key_nor_gets_a_correct_shop_blamed() {
+    let (fresh, replay) = (with(Handling::FreshKey), " --replay-keys");
+    let ignores_keys = Spec { stub: Stub::IgnoresKeys, ..RIGHT };
+    let rejects_repeats = Spec { stub: Stub::RejectsRepeats, ..RIGHT };
+    assert_cases(&[
+        (Spec { stub: Stub::Redirects, ..fresh }, "", exit::UNKNOWN, "around the proxy"),
+        // The first buyer after the lone one and the two who repeat loses a reply.
+        (Spec { stub: Stub::DeclinesInBody(4), ..fresh }, "", exit::VIOLATION, ANOTHER_KEY),
+        (Spec { stub: Stub::DeclinesInBody(4), ..RIGHT }, "", exit::OK, PASSED),
+        (ignores_keys, "", exit::UNKNOWN, "Add --replay-keys"),
+        (Spec { flow: Flow::ChargeAtPayPal, ..ignores_keys }, "", exit::UNKNOWN, STUB_IGNORES_KEYS),
+        (rejects_repeats, "", exit::UNKNOWN, "rejected that with 400"),
+        (ignores_keys, replay, exit::OK, "--replay-keys was on"),
+        (rejects_repeats, replay, exit::OK, PASSED),
+        (Spec { stub: Stub::IgnoresKeys, ..fresh }, replay, exit::VIOLATION, ANOTHER_KEY),
     ])
     .await;
 }

@@ -1,4 +1,4 @@
-//! Each virtual user (VU) needs memory, so `loadtest race` starts few and gives them little.
+//! With a script, each buyer of the final burst needs a JavaScript engine, so `loadtest race` starts few.
 
 use std::fs;
 
@@ -6,16 +6,9 @@ use super::cart_shop::{RIGHT, Shop, Spec};
 use crate::{exit, loadtest};
 
 #[tokio::test]
-async fn a_large_hall_needs_few_vus_and_none_reads_the_earlier_responses() {
+async fn a_large_hall_needs_few_engines() {
     let (shop, folder) = (Shop::start(Spec { seats: 100, ..RIGHT }).await, tempfile::tempdir().unwrap());
-    assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
-    let script = "import { race } from './race/run.js';
-        const steps = race({});
-        export const { options, setup, teardown, handleSummary } = steps;
-        export function rush(start) {
-          console.log('a VU');
-          steps.rush({ ...start, get responses() { throw new Error('a VU has read the responses'); } });
-        }";
+    let script = "import { race } from './race/run.js'; console.log('a VU'); race({});";
     fs::write(folder.path().join("own-shop.js"), script).unwrap();
 
     let args = format!("race {} --script own-shop.js", shop.flags("1"));

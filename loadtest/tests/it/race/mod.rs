@@ -24,7 +24,6 @@ mod payment_shop;
 mod problem_types;
 mod redirects;
 mod report_files;
-mod round_verdicts;
 mod rounds;
 mod seats;
 pub(crate) mod shop;

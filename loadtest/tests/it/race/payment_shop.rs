@@ -8,12 +8,20 @@ use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::{get, post};
+use reqwest::redirect::Policy;
 
 /// The calls of a purchase.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Flow {
     Charge,
+    /// Each attempt of its library has another timestamp.
+    ChargeWithTimestamp,
+    /// Its key is in the header `PayPal-Request-Id`.
+    ChargeAtPayPal,
+    /// It hangs up on the first attempt of each call, once the stub has it.
+    ChargeImpatiently,
     /// It first creates a customer, without a key. Repeating that call is harmless.
     CustomerAndCharge,
     /// Only the first purchase requests an access token.
@@ -40,6 +48,10 @@ pub(super) enum Handling {
     Voids,
     /// Correct: it keeps the seat and responds with 409, until a job decides long after the run.
     ReconcilesLater,
+    /// Correct: it asks the stub with a GET whether the card was charged.
+    Asks,
+    /// It assumes that the card was charged.
+    Confirms,
     /// Like `Resumes`, but each attempt has a new key.
     FreshKey,
     /// Like `Resumes`, but it sends no key.
@@ -58,6 +70,12 @@ pub(super) enum Stub {
     Constant,
     /// It declines the charge or authorization with this number, from 1, after each reset.
     Declines(usize),
+    /// Like `Declines`, but with status 200.
+    DeclinesInBody(usize),
+    /// It responds to a repeated key with 400.
+    RejectsRepeats,
+    /// It redirects each call to its own origin, which leads around the proxy.
+    Redirects,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -92,6 +110,8 @@ pub(super) struct Shop {
     spec: Spec,
     client: reqwest::Client,
     attempts: AtomicUsize,
+    /// Tells an impatient shop that the stub has its call.
+    call_arrived: tokio::sync::Notify,
 }
 
 #[derive(Default)]
@@ -134,8 +154,13 @@ impl Shop {
             proxy_port: testkit::free_ports(1)[0],
             records: Mutex::default(),
             spec,
-            client: service_kit::http_client_builder().pool_max_idle_per_host(0).build().unwrap(),
+            client: service_kit::http_client_builder()
+                .redirect(Policy::limited(1))
+                .pool_max_idle_per_host(0)
+                .build()
+                .unwrap(),
             attempts: AtomicUsize::new(0),
+            call_arrived: tokio::sync::Notify::new(),
         });
         let read = |text: fn(&Records) -> String| {
             get(async move |State(shop): State<Arc<Self>>| text(&shop.records.lock().unwrap()))
@@ -151,6 +176,7 @@ impl Shop {
             .route("/reset", post(handle_reset));
         let stub_routes = axum::Router::new()
             .route("/charges", read(|records| format!(r#"{{"kept": {}}}"#, records.charges.len())))
+            .route("/v1/charges/{order}", get(handle_question))
             .fallback(handle_call);
         for (listener, routes) in [(listener, routes), (stub_listener, stub_routes)] {
             tokio::spawn(axum::serve(listener, routes.with_state(Arc::clone(&shop))).into_future());
@@ -172,12 +198,21 @@ impl Shop {
     async fn call(&self, path: &str, order: usize, key: Option<String>) -> Option<(u16, String)> {
         let proxy = format!("http://127.0.0.1:{}", self.proxy_port);
         let origin = if self.spec.flow == Flow::Direct { &self.stub_origin } else { &proxy };
-        for _ in 0..=self.spec.library_retries {
+        for attempt in 0..=self.spec.library_retries {
             let mut request = self.client.post(format!("{origin}/v1/{path}?token={API_KEY}"));
             if let Some(key) = &key {
-                request = request.header("idempotency-key", key);
+                let is_paypal = self.spec.flow == Flow::ChargeAtPayPal;
+                request =
+                    request.header(if is_paypal { "paypal-request-id" } else { "idempotency-key" }, key);
             }
-            if let Ok(reply) = request.bearer_auth(API_KEY).body(order.to_string()).send().await {
+            let time = if self.spec.flow == Flow::ChargeWithTimestamp { attempt } else { 0 };
+            let request = request.bearer_auth(API_KEY).body(format!("{order} {time}"));
+            if self.spec.flow == Flow::ChargeImpatiently && attempt == 0 {
+                tokio::select! {
+                    _ = request.header("x-slow", "1").send() => {}
+                    () = self.call_arrived.notified() => {}
+                }
+            } else if let Ok(reply) = request.send().await {
                 return Some((reply.status().as_u16(), reply.text().await.unwrap()));
             }
         }
@@ -207,7 +242,8 @@ impl Shop {
             self.spec.flow,
             Flow::AuthorizeAndCapture | Flow::CaptureAfterResponse | Flow::CaptureBesideResponse
         ) {
-            return Some(self.call("charges", order, self.key("charge", order)).await?.0 == 200);
+            let (status, body) = self.call("charges", order, self.key("charge", order)).await?;
+            return Some(status == 200 && body != "declined");
         }
 
         let (status, id) = self.call("authorizations", order, self.key("authorize", order)).await?;
@@ -257,6 +293,11 @@ impl Shop {
                 self.call("voids", order.id, None).await.unwrap();
                 402
             }
+            (None, Handling::Asks) => {
+                let url = format!("http://127.0.0.1:{}/v1/charges/{}", self.proxy_port, order.id);
+                if self.client.get(url).send().await.unwrap().status() == 200 { 201 } else { 402 }
+            }
+            (None, Handling::Confirms) => 201,
             (None, Handling::ReconcilesLater) => 409,
             (None, Handling::GivesUp(status)) => status,
         };
@@ -311,26 +352,42 @@ async fn handle_purchase(
     (StatusCode::from_u16(status).unwrap(), body)
 }
 
-/// The stub. A call's body is the order's id.
-async fn handle_call(
-    State(shop): State<Arc<Shop>>,
-    uri: Uri,
-    headers: HeaderMap,
-    body: String,
-) -> (StatusCode, String) {
+async fn handle_question(State(shop): State<Arc<Shop>>, Path(order): Path<usize>) -> StatusCode {
+    if shop.records.lock().unwrap().charges.contains(&order) { StatusCode::OK } else { StatusCode::NOT_FOUND }
+}
+
+/// The stub.
+async fn handle_call(State(shop): State<Arc<Shop>>, uri: Uri, headers: HeaderMap, body: String) -> Response {
+    if shop.spec.stub == Stub::Redirects && !uri.path().starts_with("/direct") {
+        return Redirect::temporary(&format!("{}/direct{uri}", shop.stub_origin)).into_response();
+    }
+    let reply = reply_to_call(&shop, &uri, &headers, &body);
+    if headers.contains_key("x-slow") {
+        shop.call_arrived.notify_one();
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    reply.into_response()
+}
+
+/// A call's body begins with the order's id.
+fn reply_to_call(shop: &Shop, uri: &Uri, headers: &HeaderMap, body: &str) -> (StatusCode, String) {
     let mut records = shop.records.lock().unwrap();
-    let key = headers.get("idempotency-key").map(|key| key.to_str().unwrap().to_owned());
+    let key = headers.get("idempotency-key").or(headers.get("paypal-request-id"));
     let key = key.filter(|_| !matches!(shop.spec.stub, Stub::IgnoresKeys | Stub::Constant));
+    let key = key.map(|key| key.to_str().unwrap().to_owned());
     if let Some(reply) = key.as_ref().and_then(|key| records.replies.get(key)) {
-        return reply.clone();
+        let rejects = shop.spec.stub == Stub::RejectsRepeats;
+        return if rejects { (StatusCode::BAD_REQUEST, "already paid".to_owned()) } else { reply.clone() };
     }
 
-    let order: usize = body.parse().unwrap();
+    let order: usize = body.split(' ').next().unwrap().parse().unwrap();
     let step = uri.path().rsplit('/').next().unwrap();
     let has_card = matches!(step, "charges" | "authorizations");
     records.cards_seen += usize::from(has_card);
     records.calls += 1;
-    let is_declined = has_card && shop.spec.stub == Stub::Declines(records.cards_seen);
+    let is_declined_in_body = has_card && shop.spec.stub == Stub::DeclinesInBody(records.cards_seen);
+    let is_declined =
+        is_declined_in_body || (has_card && shop.spec.stub == Stub::Declines(records.cards_seen));
     match step {
         "charges" | "capture" if !is_declined => records.charges.push(order),
         "voids" => records.charges.retain(|&charged| charged != order),
@@ -338,6 +395,7 @@ async fn handle_call(
     }
     let status = if is_declined { StatusCode::PAYMENT_REQUIRED } else { StatusCode::OK };
     let reply = (status, format!("pi_{}", if shop.spec.stub == Stub::Constant { 0 } else { records.calls }));
+    let reply = if is_declined_in_body { (StatusCode::OK, "declined".to_owned()) } else { reply };
     records.replies.extend(key.map(|key| (key, reply.clone())));
     reply
 }

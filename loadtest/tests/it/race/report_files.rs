@@ -22,6 +22,9 @@ root = xml.parse("r.xml").getroot()
 cases = list(root.iter("testcase"))
 for tag, attribute in [("failure", "failures"), ("error", "errors"), ("skipped", "skipped")]:
     assert len(list(root.iter(tag))) == int(root.get(attribute, 0)) and len(cases) == int(root.get("tests"))
+for c in cases:
+    assert c.get("classname") and all(child.text == child.get("message") for child in c)
+    assert c.get("name") != "overselling" or float(c.get("time")) > 0
 print(json.dumps({c.get("name"): [names[c[0].tag], c[0].get("message")] if len(c) else ["pass"] for c in cases}))"#;
 
 /// Returns the JSON report's `result`, after checking that the XML report says the same.

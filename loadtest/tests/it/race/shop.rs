@@ -192,7 +192,7 @@ impl ShopSpec {
         [1, 2, 3].map(|index| random_word(self.word_seed * 4 + index)).join(" ")
     }
 
-    /// Whether this buyer double-clicks. This mirrors how `scripts/race` numbers its buyers: with 2 to 4
+    /// Whether this buyer double-clicks. This mirrors how `loadtest race` numbers its buyers: with 2 to 4
     /// seats, the run begins with the double click, whose buyer has a number above those of the rush.
     fn clicks_twice(self, buyer: usize) -> bool {
         match self.seats {

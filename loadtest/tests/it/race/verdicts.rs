@@ -199,7 +199,9 @@ async fn a_generated_shop_gets_a_true_verdict() {
     for_each_concurrent(seeds(), async |seed| {
         let mut spec = generate_spec(seed);
         let (_, output) = race(spec, Evidence::Count).await;
-        let is_clear = !output.contains("Unknown") && !has_inexact_count(&output);
+        let unknowns =
+            output.matches("Unknown").count() - output.matches("Overselling was not tested").count();
+        let is_clear = unknowns == 0 && !has_inexact_count(&output);
         // With a count, the verdict must be clear, unless no response was recognizable as a sale.
         let lacks_a_sale = output.contains("No purchase succeeded")
             || (matches!(spec.trouble, Trouble::Crashes | Trouble::LosesResponses)
