@@ -1,3 +1,4 @@
+/* eslint no-prototype-builtins: off -- it tests that these objects inherit such methods */
 import crypto from 'k6/crypto';
 import { SharedArray } from 'k6/data';
 import exec from 'k6/execution';

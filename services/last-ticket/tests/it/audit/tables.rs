@@ -97,8 +97,10 @@ impl Database {
     }
 
     /// Restores the snapshot. Alphabetical table order satisfies the foreign keys and triggers.
+    ///
+    /// The marks stay, because the shop would otherwise notice the restore, and reject the audit's requests.
     pub(super) async fn restore(&mut self) {
-        let names = || self.tables.iter().map(|table| &table.name);
+        let names = || self.tables.iter().map(|table| &table.name).filter(|name| *name != "database_start");
         let delete = names().rev().map(|name| format!("delete from {name};"));
         let insert = names().map(|name| {
             // Without `where true`, SQLite would parse `on` as the start of a join condition.

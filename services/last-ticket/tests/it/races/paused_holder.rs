@@ -10,6 +10,7 @@ use ticketing_types::{EventId, Strategy};
 
 use crate::support::client::{assert_audit_passes, local_url, send_retrying};
 use crate::support::deployment::{Deployment, ProcessName, Topology};
+use crate::support::freeze::freeze;
 use crate::support::{ApiClient, Reply};
 
 /// The instance to pause. It hosts no lock cluster member, and only the second checkout instance calls it.
@@ -61,7 +62,6 @@ async fn race_with_paused_holder(
     early: reqwest::RequestBuilder,
 ) -> (Reply, Reply) {
     let api = &deployment.api;
-    let paused = deployment.get(PAUSED);
     let breakpoint =
         Breakpoint::at(&[local_url(api.ports().inventory[PAUSED_INDEX])], "inventory.critical-section").await;
     let early = tokio::spawn(send_retrying(breakpoint.holds(early).header("lock-strategy", strategy.name())));
@@ -71,13 +71,13 @@ async fn race_with_paused_holder(
     let lock_path = format!("/v1/locks/event/{event}");
     let lock = api.retry_at_lock_leader(Method::GET, &lock_path, |request| request).await.is(200);
     assert_eq!(lock.body["holder"]["label"], "inventory-2", "{}", lock.body);
-    paused.pause().await;
+    freeze(deployment, PAUSED).await;
 
     // The late buyer waits in the queue until the session of the paused instance has expired.
     let late = purchase_at(api, event, RUNNING_INDEX, "late").header("lock-strategy", strategy.name());
     let late = send_retrying(late).await;
 
-    paused.resume().await;
+    deployment.get(PAUSED).resume().await;
     breakpoint.release().await;
     (early.await.expect("the first buyer's request"), late)
 }

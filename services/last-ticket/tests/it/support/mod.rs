@@ -15,6 +15,7 @@ pub(crate) mod client;
 pub(crate) mod console;
 pub(crate) mod crowd;
 pub(crate) mod deployment;
+pub(crate) mod freeze;
 pub(crate) mod program;
 pub(crate) mod shared;
 
