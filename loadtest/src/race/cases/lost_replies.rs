@@ -91,7 +91,9 @@ impl Case for LostReplies {
             return worst;
         }
         match (self.gap(sale), money) {
-            (Some(doubt), _) | (None, Money::Unclear(doubt)) => Finding::unknown(doubt),
+            (Some(doubt), _) | (None, Money::Unclear(doubt)) => {
+                Finding::unknown(self.trials.iter().find_map(Trial::rejected_repeat).unwrap_or(doubt))
+            }
             (None, Money::Over { .. }) => Finding::unknown(Doubt::OverchargedElsewhere),
             (None, Money::Right { .. }) => Finding::Pass(self.proof(sale)),
         }
@@ -131,7 +133,8 @@ fn run_trial(round: &mut Round, setup: &Setup) -> anyhow::Result<Trial> {
 
     let taken_before = round.taken;
     if let Some(counter) = &round.tickets {
-        let may_have_ticket = responses.last().is_some_and(|last| !last.is_stated_refusal());
+        let may_have_ticket =
+            trial.charges > 0 || responses.last().is_some_and(|last| !last.is_stated_refusal());
         round.taken = counter.reach(taken_before + i64::from(may_have_ticket))?;
         if round.taken > round.early_buyers {
             round.count_second_tickets(round.early_buyers)?;
@@ -189,7 +192,7 @@ fn buy(round: &mut Round, buyer: Buyer, setup: &Setup) -> anyhow::Result<(Trial,
     };
     let first = send(&mut round.client, 0)?;
     let responses = round.client.retry_with(first, retries, send)?;
-    watch.await_reaction(&round.client)?;
+    watch.await_reaction(&round.client, responses.iter().any(|it| it.is_success()))?;
     Ok((Trial { charges: counter.read()? - setup.charges, ..watch.trial }, responses, first_call))
 }
 
@@ -235,7 +238,7 @@ impl Watch<'_> {
 
     /// Returns once the shop has retried the lost call, or has been silent for a while. A shop that pays in
     /// the background may not even have made that call yet.
-    fn await_reaction(&mut self, client: &Client) -> anyhow::Result<()> {
+    fn await_reaction(&mut self, client: &Client, is_confirmed: bool) -> anyhow::Result<()> {
         let mut active_at = Instant::now();
         loop {
             self.count_during_pauses()?;
@@ -255,8 +258,10 @@ impl Watch<'_> {
             let is_paying = trial.lost().is_none()
                 && trial.calls.iter().all(Call::is_success)
                 && self.counter.read()? <= self.setup.charges;
-            let patience =
-                if is_paying || trial.is_open() { self.plan.long_wait() } else { self.plan.count_wait };
+            // A shop that confirms a ticket without the reply may still ask for it in the background.
+            let may_call =
+                trial.is_open() || (is_confirmed && trial.calls.last().is_some_and(|it| it.is_lost));
+            let patience = if is_paying || may_call { self.plan.long_wait() } else { self.plan.count_wait };
             let silence = active_at.elapsed();
             if trial.retries().any(is_delivered) || silence > patience + POLL_INTERVAL {
                 return Ok(());
@@ -320,34 +325,43 @@ impl Trial {
         };
 
         let call = lost.name.clone();
-        let repeats =
-            Vec::from_iter(self.retries().filter(|call| call.key.is_some() && call.key == lost.key));
-        let rejection =
-            repeats.iter().filter(|call| !call.is_lost && call.content == lost.content).find_map(|call| {
-                call.reply
-                    .map(|reply| reply.status)
-                    .filter(|status| (400..500).contains(status) && *status != 429)
-            });
         // A stub that honours keys replays its first reply. But if its replies are constant, an equal one
         // proves nothing.
         let is_handled_again =
-            repeats.iter().filter(|call| call.is_success()).filter_map(|call| call.reply).any(|reply| {
+            self.retries().filter(|call| call.is_success()).filter_map(|call| call.reply).any(|reply| {
                 !reply.is_replayed
                     && (lost.reply.is_some_and(|first| first.body != reply.body) || self.is_usual(sale))
             });
-        let reaction = match rejection {
-            Some(status) => return Some(Finding::unknown(Doubt::StubRejectsRepeat { call, status })),
+        let has_kept_key = lost.key.is_some() && self.retries().all(|call| call.key == lost.key);
+        // Many calls, such as one for a receipt, are harmless to repeat.
+        let may_be_harmless =
+            !self.has_lost_a_charge && self.calls.iter().any(|it| !it.is_read && it.route != lost.route);
+        let reaction = match self.rejected_repeat() {
+            Some(doubt) => return Some(Finding::unknown(doubt)),
             None if self.charges == 1 => Reaction::GaveUp,
+            None if has_kept_key && is_handled_again => {
+                return Some(Finding::unknown(Doubt::StubIgnoresKeys(call)));
+            }
+            None if has_kept_key || may_be_harmless || self.retries().next().is_none() => {
+                Reaction::AnotherCall
+            }
             None if self.retries().any(|call| call.key.is_none()) => Reaction::NoKey,
-            None if self.retries().any(|call| call.key != lost.key) => Reaction::AnotherKey,
-            None if is_handled_again => return Some(Finding::unknown(Doubt::StubIgnoresKeys(call))),
-            None => Reaction::AnotherCall,
+            None => Reaction::AnotherKey,
         };
         Some(Finding::Fail(Fault::Overcharged {
             charges,
             purchases,
             cause: Cause::LostReply { call, reaction },
         }))
+    }
+
+    /// Blames the stub if the shop got a 4xx for an exact repeat with a key.
+    fn rejected_repeat(&self) -> Option<Doubt> {
+        let lost = self.lost().filter(|lost| lost.key.is_some())?;
+        let repeats = self.retries().filter(|call| (call.key, call.content) == (lost.key, lost.content));
+        let mut statuses = repeats.filter(|call| !call.is_lost).filter_map(|call| Some(call.reply?.status));
+        let status = statuses.find(|status| (400..500).contains(status) && *status != 429)?;
+        Some(Doubt::StubRejectsRepeat { call: lost.name.clone(), status })
     }
 
     /// Whether its buyer has an order that the ticket count did not show in time.

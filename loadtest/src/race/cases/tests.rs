@@ -49,10 +49,11 @@ enum Trait {
     ConfirmsWithoutRetry,
     RecoversWithGet,
     NeverReacts,
+    PaysAgainAfterLostReceipt,
 }
 
 /// Each trait with the worst verdict, the case that has it, and a part of that case's text.
-const EXPECTED: [(Trait, Verdict, Name, &str); 24] = [
+const EXPECTED: [(Trait, Verdict, Name, &str); 25] = [
     (Plain, Verdict::Pass, Name::LateRetry, "gets its ticket"),
     (SellsLastSeatTwice, Verdict::Fail, Name::Overselling, "Oversold"),
     (KeepsDeclinedSeat, Verdict::Unknown, Name::Overselling, "keeping the seats of declined cards. Reset"),
@@ -76,6 +77,7 @@ const EXPECTED: [(Trait, Verdict, Name, &str); 24] = [
     (BypassesProxy, Verdict::Unknown, Name::LostReplies, "around the proxy"),
     (ConfirmsWithoutRetry, Verdict::Pass, Name::LostReplies, "a later retry was not tested"),
     (RecoversWithGet, Verdict::Pass, Name::LostReplies, "no extra charge"),
+    (PaysAgainAfterLostReceipt, Verdict::Fail, Name::LostReplies, "paid with another call"),
     (NeverReacts, Verdict::Unknown, Name::LostReplies, "made no further call"),
 ];
 
@@ -142,13 +144,15 @@ impl Shop {
 
     fn lose_a_reply(&mut self, shop_trait: Trait) -> Trial {
         let order = self.order(1);
-        let key = (shop_trait != NoKey).then_some(1);
+        let key = (!matches!(shop_trait, NoKey | PaysAgainAfterLostReceipt)).then_some(1);
         let (retries, charges) = match shop_trait {
             FreshKey | FreshKeyAndMissesOne | FreshKeyAndRefundsLate => {
                 (vec![call("charges", Some(2), 200, 2)], 2)
             }
             NoKey | StubIgnoresKeys => (vec![call("charges", key, 200, 2)], 2),
-            PaysWithAnotherCall => (vec![call("charges", key, 200, 1), call("debits", Some(2), 200, 2)], 2),
+            PaysWithAnotherCall | PaysAgainAfterLostReceipt => {
+                (vec![call("charges", key, 200, 1), call("debits", Some(2), 200, 2)], 2)
+            }
             ChargesALoserWhileStubRewordsReplays => (vec![call("charges", key, 201, 2)], 1),
             StubRejectsRepeat => (vec![call("charges", key, 400, 2)], 1),
             RecoversWithGet => (vec![Call { is_read: true, ..call("charges/*", None, 200, 1) }], 1),
@@ -168,7 +172,7 @@ impl Shop {
         }
         Trial {
             buyer: order.buyer,
-            has_lost_a_charge: shop_trait != BypassesProxy,
+            has_lost_a_charge: !matches!(shop_trait, BypassesProxy | PaysAgainAfterLostReceipt),
             decided_at: (!matches!(shop_trait, NeverReacts | RecoversWithGet)).then_some(calls.len()),
             calls,
             charges,

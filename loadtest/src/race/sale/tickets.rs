@@ -31,6 +31,8 @@ impl Tickets {
         let later = readings.only(|it| match it.step {
             Step::First | Step::Repeat | Step::CartRepeat => false,
             Step::LateRetry if it.kind == Kind::SameTicket => false,
+            // After a lost payment reply, a shop may reject the buyer for now, and issue the ticket later.
+            Step::LostReply => true,
             _ => it.kind != Kind::Refusal,
         });
         let possible = early.buyers() + second_tickets + later.seats();
@@ -124,9 +126,9 @@ impl Tickets {
     }
 }
 
-/// An error after a lost payment reply counts only as a held seat.
+/// An error or a rejection after a lost payment reply counts only as a held seat.
 fn purchases(readings: &Readings) -> i64 {
-    readings.only(|it| it.step != Step::LostReply || !it.is_lost()).count()
+    readings.only(|it| it.step != Step::LostReply || !(it.is_lost() || it.kind == Kind::Refusal)).count()
 }
 
 fn declined(readings: &Readings) -> i64 {

@@ -89,8 +89,8 @@ pub(super) fn doubt(plan: &Plan, doubt: &Doubt) -> String {
         Doubt::CountTooLow { rise, misses_sales, may_be_queued, declined } => {
             let advice = match misses_sales {
                 true => {
-                    "The shop may be losing tickets that it has confirmed. Check that it counts these \
-                     tickets."
+                    "The shop may be losing tickets that it has confirmed. Check that the count includes \
+                     these tickets."
                 }
                 false => &format!("{} {}", may_lose_seats(*declined), check_seats(plan)),
             };
@@ -118,8 +118,9 @@ pub(super) fn doubt(plan: &Plan, doubt: &Doubt) -> String {
         }
         Doubt::HeldSeats { purchases } => &format!(
             "After a lost payment reply, {} got no ticket, and no other buyer got the seat. If the shop \
-             reconciles such payments later, count the tickets, and raise --count-wait.",
-            plural(purchases, "purchase")
+             reconciles such payments later, {}raise --count-wait.",
+            plural(purchases, "purchase"),
+            when(plan.tickets.is_none(), "count the tickets, and ")
         ),
         Doubt::OversoldInexactly => "The exact number of purchases with tickets is not known.",
 
@@ -177,8 +178,8 @@ pub(super) fn doubt(plan: &Plan, doubt: &Doubt) -> String {
             };
             let advice = match is_too_low {
                 true => &format!(
-                    "The shop may be issuing tickets without a charge. Check that it counts their payments. \
-                     If those take more than {wait} seconds, raise --count-wait."
+                    "The shop may be issuing tickets without a charge. Check that the count includes their \
+                     payments. If those take more than {wait} seconds, raise --count-wait."
                 ),
                 false => "For an exact number, count the tickets, and buy one seat per purchase.",
             };

@@ -194,7 +194,10 @@ fn cause(cause: &Cause) -> String {
                     "gave up: it took a lost reply for a failed payment, but the card was charged"
                 }
                 Reaction::AnotherKey => "retried with another Idempotency-Key header",
-                Reaction::NoKey => "retried without an Idempotency-Key header",
+                Reaction::NoKey => {
+                    "retried without an Idempotency-Key header. If its key is in the body, check that your \
+                     stub honours it"
+                }
                 Reaction::AnotherCall => "then paid with another call",
             };
             format!("The reply to {call} was lost, and the shop {reaction}.")
@@ -225,9 +228,10 @@ fn proof(plan: &Plan, proof: &Proof) -> String {
                 ),
                 (
                     *has_not_retried,
-                    "\nThe shop confirmed a ticket without retrying the lost call, so a later retry was not \
-                     tested.",
+                    "\nThe shop confirmed a ticket without a reply to the lost call, so a later retry was \
+                     not tested. To wait longer for one, raise --count-wait.",
                 ),
+                (!has_not_retried, "\nA further retry after the run was not tested."),
                 (
                     plan.replays_keys,
                     "\n--replay-keys was on, so this holds only for a gateway that honours idempotency keys.",

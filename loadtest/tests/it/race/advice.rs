@@ -134,7 +134,7 @@ async fn advice_names_only_what_the_run_has_seen() {
         let (status, output) = race(responder, flags).await;
         assert_eq!(status, exit::UNKNOWN, "{output}");
         assert!(output.contains(message), "{output}");
-        for guess in ["--queued", "obstacle", "Check that it counts"] {
+        for guess in ["--queued", "obstacle", "Check that the count includes"] {
             assert!(!output.contains(guess), "{output}");
         }
     })

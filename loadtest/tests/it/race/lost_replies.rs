@@ -28,7 +28,7 @@ async fn race(spec: Spec, flags: &str) -> (i32, String) {
         spec.flow,
         Flow::CaptureAfterResponse | Flow::CaptureBesideResponse | Flow::ChargeAfterResponse
     );
-    let wait = if is_late { "" } else { " --count-wait 0" };
+    let wait = if is_late || !spec.backoff.is_zero() { "" } else { " --count-wait 0" };
     let flags = flags.replace("SHOP", &shop.origin);
     let args = format!("race {} {}{wait}{flags}", shop.flags(), shop.proxy_flag());
     let (status, output) = loadtest(&args, "/".as_ref()).await;
@@ -40,7 +40,13 @@ async fn race(spec: Spec, flags: &str) -> (i32, String) {
         ("Overcharged:", is_overcharged),
         (PASSED, !is_overcharged && is_right(spec)),
         (LAST_RETRY, is_late || spec.library_retries > 5 || spec.flow == Flow::ChargeImpatiently),
-        (ANOTHER_KEY, matches!(spec.handling, Handling::FreshKey | Handling::LeaksSeat)),
+        (
+            ANOTHER_KEY,
+            matches!(
+                spec.handling,
+                Handling::FreshKey | Handling::LeaksSeat | Handling::ConfirmsAndPaysAgain
+            ),
+        ),
         (NO_KEY, spec.handling == Handling::NoKey),
         (GAVE_UP, matches!(spec.handling, Handling::GivesUp(_))),
         (STUB_IGNORES_KEYS, matches!(spec.stub, Stub::IgnoresKeys | Stub::Constant | Stub::RejectsRepeats)),
@@ -215,6 +221,7 @@ async fn a_pass_needs_the_retry_of_a_shop_that_backs_off() {
         (slow(captures, Handling::Resumes, 3), "", exit::OK, PASSED),
         (slow(captures, Handling::FreshKey, 3), "", exit::VIOLATION, ANOTHER_KEY),
         (slow(queue, Handling::FreshKey, 3), COUNT, exit::VIOLATION, ANOTHER_KEY),
+        (slow(Flow::Charge, Handling::ConfirmsAndPaysAgain, 6), "", exit::VIOLATION, ANOTHER_KEY),
         (slow(captures, Handling::FreshKey, 3600), "", exit::UNKNOWN, "made no further call"),
         (slow(queue, Handling::FreshKey, 3600), "", exit::UNKNOWN, "made no further call"),
     ])

@@ -52,6 +52,8 @@ pub(super) enum Handling {
     Asks,
     /// It assumes that the card was charged.
     Confirms,
+    /// Like `Confirms`, but after its backoff, a job pays again with a new key.
+    ConfirmsAndPaysAgain,
     /// Like `Resumes`, but each attempt has a new key.
     FreshKey,
     /// Like `Resumes`, but it sends no key.
@@ -298,6 +300,14 @@ impl Shop {
                 if self.client.get(url).send().await.unwrap().status() == 200 { 201 } else { 402 }
             }
             (None, Handling::Confirms) => 201,
+            (None, Handling::ConfirmsAndPaysAgain) => {
+                let (shop, id) = (Arc::clone(self), order.id);
+                tokio::spawn(async move {
+                    tokio::time::sleep(shop.spec.backoff).await;
+                    shop.call("charges", id, Some(format!("job-{id}"))).await;
+                });
+                201
+            }
             (None, Handling::ReconcilesLater) => 409,
             (None, Handling::GivesUp(status)) => status,
         };
