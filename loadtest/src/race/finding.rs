@@ -154,6 +154,7 @@ pub(super) enum Doubt {
     NoReaction(String),
     StubIgnoresKeys(String),
     StubRejectsRepeat { call: String, status: u16 },
+    Backlog,
     OverchargedElsewhere,
 
     // The reset check has failed.

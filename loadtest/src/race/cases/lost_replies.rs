@@ -19,6 +19,8 @@ use crate::race::sale::{FirstPayment, Moment, Money, Sale};
 
 /// How many buyers lose a reply. Each needs a seat.
 pub(in crate::race) const CALLS_MAX: usize = 4;
+/// A shop may call its stub forever, so only this many calls prolong a trial.
+const AWAITED_CALLS_MAX: usize = 100;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Default)]
@@ -33,6 +35,8 @@ pub(super) struct Trial {
     pub(super) target: String,
     pub(super) buyer: i64,
     pub(super) calls: Vec<Call>,
+    /// Whether an earlier purchase still lacked its charge, which may have come during this trial.
+    pub(super) has_backlog: bool,
     /// Whether the charge count rose while the stub handled the lost call.
     pub(super) has_lost_a_charge: bool,
     /// The number of calls at the shop's final response, if that followed the loss.
@@ -70,9 +74,10 @@ impl Case for LostReplies {
             let Call { name, route, .. } = usual[position].clone();
             let skip = usual[..position].iter().filter(|earlier| earlier.route == route).count();
             let count_wait = is_second_pass.then_some(round.plan.count_wait);
+            let has_backlog = charges < round.taken;
             let result = run_trial(round, &Setup { target: Target { route, skip }, charges, count_wait });
             round.ledger.inspect(|ledger| ledger.lose(None));
-            let trial = Trial { target: name, ..result? };
+            let trial = Trial { target: name, has_backlog, ..result? };
             charges += trial.charges;
             self.trials.push(trial);
         }
@@ -243,13 +248,9 @@ impl Watch<'_> {
         loop {
             self.count_during_pauses()?;
             let calls = self.ledger.calls_since(self.first_call);
-            // The proxy limits the number of calls, and the time of each. A shop may poll with reads forever.
-            let mut new_calls = calls[self.trial.calls.len()..].iter();
-            if new_calls.any(|call| !call.is_read)
-                || calls
-                    .iter()
-                    .any(|call| !call.is_read && (call.reply.is_none() || call.is_lost != call.is_closed))
-            {
+            let mut awaited = calls.iter().enumerate().filter(|(_, it)| !it.is_read).take(AWAITED_CALLS_MAX);
+            let is_in_flight = |call: &Call| call.reply.is_none() || call.is_lost != call.is_closed;
+            if awaited.any(|(index, call)| index >= self.trial.calls.len() || is_in_flight(call)) {
                 active_at = Instant::now();
             }
             self.trial.calls = calls;
@@ -321,6 +322,11 @@ impl Trial {
                 return None;
             }
             _ if sale.may_have_refunded(self.ended_at) => return None,
+            _ if self.has_backlog
+                && !self.retries().any(|it| it.content == lost.content && it.key != lost.key) =>
+            {
+                return Some(Finding::unknown(Doubt::Backlog));
+            }
             _ => (self.charges, own_purchases),
         };
 

@@ -49,11 +49,13 @@ enum Trait {
     ConfirmsWithoutRetry,
     RecoversWithGet,
     NeverReacts,
+    ChargesEarlierBuyerLate,
+    MissesEarlierBuyerAndFreshKey,
     PaysAgainAfterLostReceipt,
 }
 
 /// Each trait with the worst verdict, the case that has it, and a part of that case's text.
-const EXPECTED: [(Trait, Verdict, Name, &str); 25] = [
+const EXPECTED: [(Trait, Verdict, Name, &str); 27] = [
     (Plain, Verdict::Pass, Name::LateRetry, "gets its ticket"),
     (SellsLastSeatTwice, Verdict::Fail, Name::Overselling, "Oversold"),
     (KeepsDeclinedSeat, Verdict::Unknown, Name::Overselling, "keeping the seats of declined cards. Reset"),
@@ -78,6 +80,8 @@ const EXPECTED: [(Trait, Verdict, Name, &str); 25] = [
     (ConfirmsWithoutRetry, Verdict::Pass, Name::LostReplies, "a later retry was not tested"),
     (RecoversWithGet, Verdict::Pass, Name::LostReplies, "no extra charge"),
     (PaysAgainAfterLostReceipt, Verdict::Fail, Name::LostReplies, "paid with another call"),
+    (ChargesEarlierBuyerLate, Verdict::Unknown, Name::LostReplies, "charge came late"),
+    (MissesEarlierBuyerAndFreshKey, Verdict::Fail, Name::LostReplies, "another Idempotency-Key"),
     (NeverReacts, Verdict::Unknown, Name::LostReplies, "made no further call"),
 ];
 
@@ -146,9 +150,10 @@ impl Shop {
         let order = self.order(1);
         let key = (!matches!(shop_trait, NoKey | PaysAgainAfterLostReceipt)).then_some(1);
         let (retries, charges) = match shop_trait {
-            FreshKey | FreshKeyAndMissesOne | FreshKeyAndRefundsLate => {
+            FreshKey | FreshKeyAndMissesOne | FreshKeyAndRefundsLate | MissesEarlierBuyerAndFreshKey => {
                 (vec![call("charges", Some(2), 200, 2)], 2)
             }
+            ChargesEarlierBuyerLate => (vec![Call { content: 1, ..call("charges", Some(2), 200, 2) }], 2),
             NoKey | StubIgnoresKeys => (vec![call("charges", key, 200, 2)], 2),
             PaysWithAnotherCall | PaysAgainAfterLostReceipt => {
                 (vec![call("charges", key, 200, 1), call("debits", Some(2), 200, 2)], 2)
@@ -172,6 +177,7 @@ impl Shop {
         }
         Trial {
             buyer: order.buyer,
+            has_backlog: matches!(shop_trait, ChargesEarlierBuyerLate | MissesEarlierBuyerAndFreshKey),
             has_lost_a_charge: !matches!(shop_trait, BypassesProxy | PaysAgainAfterLostReceipt),
             decided_at: (!matches!(shop_trait, NeverReacts | RecoversWithGet)).then_some(calls.len()),
             calls,
@@ -204,6 +210,7 @@ fn play(seed: u64, shop_trait: Trait, has_carts: bool) -> (Plan, Outcome) {
         shop.respond(repeater, Step::Repeat, 200, &ticket, ScriptSays::Nothing);
     }
     shop.charges += i64::from(is(&[ChargesRepeatAndMissesOne, RefundsRepeatLate]));
+    shop.charges -= i64::from(is(&[ChargesEarlierBuyerLate, MissesEarlierBuyerAndFreshKey]));
     let charges = charges::Charges { after_repeats: shop.charges, counted_at: shop.now() };
     let trials = if is(&[SellsRepeat]) { Vec::new() } else { vec![shop.lose_a_reply(shop_trait)] };
     if has_carts {

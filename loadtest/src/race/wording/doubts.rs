@@ -219,6 +219,10 @@ pub(super) fn doubt(plan: &Plan, doubt: &Doubt) -> String {
             "The stub ignores idempotency keys: the shop repeated {call} with the same key and body, and the \
              stub rejected that with {status}. {REPLAY}"
         ),
+        Doubt::Backlog => {
+            "After a lost reply, the charge count rose too far. The shop may have charged twice, or an \
+             earlier purchase's charge came late. To tell these apart, raise --count-wait."
+        }
         Doubt::OverchargedElsewhere => {
             "No extra charge followed a lost reply at once, but a late retry may have caused one."
         }
