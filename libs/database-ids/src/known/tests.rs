@@ -59,3 +59,16 @@ fn a_stale_instance_of_the_partner_clears_a_loss_only_once_no_other_reports_it()
     known.record_report(&billing_reports(kept));
     assert_eq!(known.mismatch(), None);
 }
+
+#[test]
+fn a_higher_mark_of_another_series_replaces_the_stored_one_only_once_its_owner_has_confirmed_that() {
+    let (stored, higher) = (mark(10), mark(11));
+    let own = DatabaseId::random(Service::Billing);
+    let mut billing = Known::new(own, Vec::new());
+    billing.update(&Rows { databases: vec![own, stored.database], marks: vec![stored] });
+
+    let mut checkout = Ids { marks: vec![higher], ..Ids::new(stored.database) };
+    assert!(billing.rows_for_renewal(&checkout).is_empty());
+    checkout.confirmed.insert(Service::Billing, stored);
+    assert_eq!(billing.rows_for_renewal(&checkout).mark.map(|mark| mark.latest), Some(higher));
+}
