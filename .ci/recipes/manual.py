@@ -7,7 +7,10 @@ from pathlib import Path
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 SECTIONS = (DOCS / "reference/sql.md").read_text()
-PAGE = (DOCS / "strategies.md").read_text() + (DOCS / "sql-shop.md").read_text() + SECTIONS
+PAGE = (
+    "".join((DOCS / name).read_text() for name in ["strategies.md", "sql-shop.md", "sql-checkout.md"])
+    + SECTIONS
+)
 PROSE = " ".join(re.sub(r"^```.*?^```", "", SECTIONS, flags=re.S | re.M).split())
 
 
@@ -17,7 +20,7 @@ def block(name):
 
 
 def mentions(words: str) -> bool:
-    """Looks at all three pages, and `says` only at the one about other libraries and databases."""
+    """Looks at all four pages, and `says` only at the one about other libraries and databases."""
     return words in " ".join(PAGE.split())
 
 

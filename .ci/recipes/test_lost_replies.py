@@ -1,19 +1,15 @@
 """Tests the manual's shop with `loadtest race --payment-proxy`. It pays through Stripe's library, at a stub."""
 
-import contextlib
 import json
 import os
 import re
-import socket
 import subprocess
-import sys
-import threading
 import uuid
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import manual
 import pytest
 import stripe
+from servers import free_port, localstripe, serve
 from shop import Shop, stock
 
 STATUSES = {"paid": 201, "refused": 409, "declined": 402, "reserved": 503}
@@ -22,8 +18,9 @@ STATUSES = {"paid": 201, "refused": 409, "declined": 402, "reserved": 503}
 class StripeShop(Shop):
     """Follows the manual's table of Stripe's responses, as far as the stub gives them."""
 
-    def __init__(self, db, client, key_of, card):
+    def __init__(self, db, client, key_of, card, declines_after_timeout):
         super().__init__(db)
+        self.declines_after_timeout = declines_after_timeout
         self.card = card
         self.client = client
         self.key_of = key_of
@@ -38,53 +35,30 @@ class StripeShop(Shop):
                 "currency": "eur",
                 "confirm": True,
             }
-            # "anything else, or a timeout: change nothing"
-            with contextlib.suppress(stripe.APIConnectionError):
+            try:
                 intent = self.client.v1.payment_intents.create(
                     parameters, {"idempotency_key": self.key_of(id)}
                 )
                 assert intent.status == "succeeded"
                 self.run(update, id=id, charge_id=intent.id)
+            except stripe.APIConnectionError as error:
+                # "anything else, or a timeout: change nothing"
+                if self.declines_after_timeout and "timed out" in str(error):
+                    self.release(id, cart, "reserved", "declined")
         return self.status(id)
 
 
-@contextlib.contextmanager
-def serve(respond):
-    """`respond` gets a request and its body, and returns a status and a JSON value."""
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_POST(self):
-            status, value = respond(self, self.rfile.read(int(self.headers.get("Content-Length", 0))))
-            self.send_response_only(status)
-            self.end_headers()
-            self.wfile.write(json.dumps(value).encode())
-
-        do_GET = do_POST
-
-    class Server(ThreadingHTTPServer):
-        request_queue_size = 128
-
-    with Server(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
-
-
-def serve_shop(db, proxy_port, key_of, card=None):
+def serve_shop(db, proxy_port, key_of, card=None, declines_after_timeout=False):
     Shop(db).create({1: 20})
     client = stripe.StripeClient(
-        "sk_test_1", base_addresses={"api": f"http://127.0.0.1:{proxy_port}"}, max_network_retries=0
+        "sk_test_1",
+        base_addresses={"api": f"http://127.0.0.1:{proxy_port}"},
+        max_network_retries=0,
+        http_client=stripe.RequestsClient(timeout=5),
     )
 
     def buy(request, body):
-        shop = StripeShop(db, client, key_of, card)
+        shop = StripeShop(db, client, key_of, card, declines_after_timeout)
         with shop.connection:
             buyer, key = json.loads(body)["buyer"], request.headers["Idempotency-Key"]
             result = shop.buy(buyer, key, {1: 1})
@@ -92,26 +66,6 @@ def serve_shop(db, proxy_port, key_of, card=None):
         return STATUSES[result], {"status": result, **ticket}
 
     return serve(buy)
-
-
-@contextlib.contextmanager
-def localstripe():
-    """Runs it on loopback, and without its file in /tmp. Returns the port."""
-    code = """
-import socket, sys
-from aiohttp import web
-from localstripe.server import app, store
-type(store).dump_to_disk = lambda self: None
-web.run_app(app, sock=socket.socket(fileno=int(sys.argv[1])), print=None)"""
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        socket_number = listener.fileno()
-        with subprocess.Popen(
-            [sys.executable, "-c", code, str(socket_number)], pass_fds=[socket_number]
-        ) as stub:
-            try:
-                yield listener.getsockname()[1]
-            finally:
-                stub.kill()
 
 
 @pytest.mark.parametrize("db", ["PostgreSQL"], indirect=True)
@@ -143,15 +97,16 @@ def test_the_command_for_localstripe(db, key_of, flag, status, verdict):
 
 @pytest.mark.parametrize("db", ["PostgreSQL"], indirect=True)
 @pytest.mark.parametrize(
-    ("key_of", "status", "verdict", "charges"),
+    ("key_of", "declines", "status", "verdict", "charges"),
     [
-        (str, 0, "A lost payment reply causes no extra charge", [20]),
-        # The lost reply causes one extra charge, and each of the five double clicks can cause another.
-        (lambda id: str(uuid.uuid4()), 1, "retried with another Idempotency-Key", range(21, 27)),
+        (str, False, 0, "A timeout causes no extra charge", [20]),
+        (str, True, 1, "timed out, and the shop gave up", [21]),
+        # The lost reply causes one extra charge, and each copy of a purchase can cause another.
+        (lambda id: str(uuid.uuid4()), False, 1, "retried with another Idempotency-Key", range(21, 35)),
     ],
-    ids=["as in the manual", "with a fresh key"],
+    ids=["as in the manual", "declining after a timeout", "with a fresh key"],
 )
-def test_the_shop_passes_only_with_the_key_of_the_manual(db, key_of, status, verdict, charges):
+def test_the_shop_passes_only_with_the_key_of_the_manual(db, key_of, declines, status, verdict, charges):
     port = free_port()
     assert manual.mentions(
         f"| Python ({re.match(r'[0-9]+.[0-9]+', stripe.VERSION)[0]}) | `max_network_retries=0`"
@@ -164,7 +119,7 @@ def test_the_shop_passes_only_with_the_key_of_the_manual(db, key_of, status, ver
         intent = {"id": f"pi_{uuid.uuid4().hex}", "object": "payment_intent", "status": "succeeded"}
         return 200, intents.setdefault(request.headers["Idempotency-Key"], intent)
 
-    with serve(stub) as stub_url, serve_shop(db, port, key_of) as shop_url:
+    with serve(stub) as stub_url, serve_shop(db, port, key_of, None, declines) as shop_url:
         flags = f"--seats 20 --charges {stub_url} --payment-proxy {port}={stub_url}".split()
         ran = subprocess.run(
             [os.environ["LOADTEST"], "race", shop_url, *flags], capture_output=True, text=True, timeout=600

@@ -110,6 +110,7 @@ pub(crate) const HELP: Help = Help {
     headings: &[
         ("Purchase request", "--request --header --data --data-raw --data-binary --cookie --insecure"),
         ("Verdict", "--count --count-command --count-wait --queued --sold-text --refused-text --seat-field"),
+        ("After the purchase", "--confirm --cancel --hold-seconds --max-per-buyer"),
         ("Payments", "--charges --charges-command --payment-proxy --replay-keys"),
         (
             "Load",

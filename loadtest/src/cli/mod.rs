@@ -61,7 +61,7 @@ pub enum Command {
     /// Buyers compete for the last seat, and repeat their purchases. With a payment stub, it also counts the
     /// charges, and loses payment replies.
     #[command(after_help = race::HELP)]
-    Race(RaceArgs),
+    Race(Box<RaceArgs>),
     /// Run a k6 script on goose, against any HTTP server
     #[command(after_help = RUN_HELP)]
     Run(RunArgs),

@@ -18,6 +18,8 @@ Placeholders in the URL, body, headers and cookies:
   {quantity}  Seats in the cart, 1 or 2. Needs 9 seats or more, and no {seat}
   {key}       The purchase's UUID, also sent as its Idempotency-Key. It replaces
               a fixed value in that header
+  {sale.id}   Only in --confirm and --cancel: a field of the purchase's JSON
+              response, also nested as in {sale.order.id}
 
 A body that starts with { or [ is sent as JSON, and any other as a form.
 Redirects are followed. curl's -s, -S, -i, -v and -w are accepted and ignored.
@@ -36,6 +38,9 @@ Examples:
     --charges 'localhost:4000/charges#kept' --payment-proxy 4001=localhost:4000
   loadtest race localhost:3000/buy --seats 10 \
     --rounds 10 --reset localhost:3000/reset
+  loadtest race localhost:3000/orders --seats 30 --count localhost:3000/sold \
+    --confirm 'POST /webhook {"order": "{sale.id}"}' --hold-seconds 5 \
+    --cancel 'POST /orders/{sale.id}/cancel' --max-per-buyer 2
   loadtest race --init
 
 You can paste a browser's "Copy as cURL" after `loadtest race --seats 10`.
@@ -43,7 +48,7 @@ All buyers then share your login, and the shop cannot replace a pasted cookie.
 
 Exit status (docs/reference/race.md explains the verdicts):
   0  buyers competed for the last seat, and no race was found
-  1  oversold, overcharged, or a retry got a second ticket or "sold out"
+  1  a race was found, such as an oversell, an extra charge or a second ticket
   2  unknown; the output says why
   3  usage error, environment problem, or interrupted run"#;
 
@@ -179,6 +184,26 @@ pub struct RaceArgs {
     /// idempotency keys
     #[arg(long, env = "LOADTEST_RACE_REPLAY_KEYS", value_parser = FalseyValueParser::new())]
     pub replay_keys: bool,
+
+    /// A request that confirms an order, such as a webhook, as 'METHOD URL [BODY]'; repeatable. Each order
+    /// gets the first, and one order gets all of them repeatedly. Use with --count
+    #[arg(long, env = "LOADTEST_RACE_CONFIRM", hide_env_values = true, value_name = "REQUEST")]
+    pub confirm: Vec<String>,
+
+    /// The request that cancels an order, written as for --confirm. It is sent repeatedly after the sell-out
+    #[arg(long, env = "LOADTEST_RACE_CANCEL", hide_env_values = true, value_name = "REQUEST")]
+    pub cancel: Option<String>,
+
+    /// How long the shop holds the seats of an unconfirmed order (max 3600). The test lets one expire. Use
+    /// with --confirm
+    #[arg(long, env = "LOADTEST_RACE_HOLD_SECONDS", value_name = "SECONDS")]
+    #[arg(value_parser = super::parse::whole(1..=3_600))]
+    pub hold_seconds: Option<u32>,
+
+    /// The most tickets that the shop allows one buyer (max 100). Use with --count and {buyer}
+    #[arg(long, env = "LOADTEST_RACE_MAX_PER_BUYER", value_name = "TICKETS")]
+    #[arg(value_parser = super::parse::whole(1..=100))]
+    pub max_per_buyer: Option<u32>,
 
     /// How long a count must be stable to be final; 5 times as long while tickets are missing or the charges
     /// are off (max 20) [default: 2]

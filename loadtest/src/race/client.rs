@@ -1,31 +1,37 @@
 //! [`Client`]: takes a buyer's earlier steps, sends the purchase, retries it, and logs the responses.
 
 use std::cell::Cell;
+use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use goose_k6::session::{Argument, Cookies, Exchange, Outgoing, Pending, Returned, User};
+use goose_k6::session::{Argument, Cookies, Exchange, Outgoing, Pending, Received, Returned, User};
 use indexmap::IndexMap;
 use serde_json::json;
 
 use super::finding::{Doubt, Redirected};
+use super::orders::Placed;
 use super::plan::{Plan, RoundKind};
 use super::responses::{Move, Order, Response, ScriptSays, Step, describe};
 use super::script;
 use super::template::origin;
 
-/// How often [`Client::send_while`] does its other work.
+/// How often a [`Meanwhile`] runs.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const RETRIES_MAX: usize = 10;
 /// A 500 that stays may be the shop's way to refuse.
 const RETRIES_AFTER_500_MAX: usize = 3;
 
 pub(super) type Responses = Vec<Arc<Response>>;
+/// Work to do repeatedly during a wait.
+pub(super) type Meanwhile<'a> = &'a mut dyn FnMut() -> anyhow::Result<()>;
 
 #[derive(Clone)]
 pub(super) struct Buyer {
     pub(super) order: Order,
+    /// Its number for the shop. One buyer's tabs share it, but count as different buyers in `order`.
+    number: i64,
     key: String,
     pub(super) cookies: Cookies,
 }
@@ -52,36 +58,58 @@ pub(super) struct Log {
     pub(super) responses: Responses,
     /// What kept a purchase or a step from ending as planned.
     pub(super) mishaps: Vec<Doubt>,
+    /// The successes that may still need their confirmation.
+    pub(super) placed: Vec<Placed>,
 }
 
 pub(super) struct Client<'a> {
     pub(super) user: &'a User<'a>,
-    plan: &'a Plan,
+    pub(super) plan: &'a Plan,
     kind: RoundKind,
     pub(super) log: Log,
     /// Cleared if all retries of one buyer have failed, so that the next buyers make none.
     pub(super) retries_help: bool,
+    /// The shortest time that a new purchase has taken alone.
+    pub(super) purchase_time: Option<Duration>,
+    pub(super) buyers_with_orders: HashSet<i64>,
+    pub(super) first_order: Option<Placed>,
 }
 
 impl Buyer {
     pub(super) fn new(number: i64, seat: i64, quantity: i64) -> Self {
         let key = uuid::Uuid::new_v4().to_string();
-        Self { order: Order { buyer: number, seat, quantity }, key, cookies: Cookies::default() }
+        Self { order: Order { buyer: number, seat, quantity }, number, key, cookies: Cookies::default() }
+    }
+
+    /// Returns the same user with a new key and, if it chooses its seat, a lower one.
+    pub(super) fn in_tab(&self, tab: i64) -> Self {
+        let order = Order { buyer: -1 - tab, seat: self.order.seat - tab, ..self.order };
+        Self { order, key: uuid::Uuid::new_v4().to_string(), ..self.clone() }
+    }
+
+    /// Returns the first arguments of a script's step.
+    pub(super) fn for_script(&self, plan: &Plan) -> Vec<Argument> {
+        let (Order { seat, quantity, .. }, url) = (self.order, self.url(plan, 0));
+        let buyer = json!({
+            "number": self.number, "seat": seat, "quantity": quantity, "key": self.key,
+            "url": url, "origin": origin(&url),
+        });
+        vec![Argument::Json(buyer), Argument::Cookies(self.cookies.clone())]
     }
 
     /// Replaces the placeholders.
     pub(super) fn fill(&self, text: &str) -> String {
-        let Order { buyer, seat, quantity } = self.order;
-        let numbers = [("{buyer}", buyer), ("{seat}", seat), ("{quantity}", quantity)];
+        let Order { seat, quantity, .. } = self.order;
+        let numbers = [("{buyer}", self.number), ("{seat}", seat), ("{quantity}", quantity)];
         let filled =
             numbers.iter().fold(text.to_owned(), |text, (name, it)| text.replace(name, &it.to_string()));
         filled.replace("{key}", &self.key)
     }
 
     /// Each attempt goes to the next instance of the shop.
-    fn url(&self, plan: &Plan, attempt: usize) -> String {
+    pub(super) fn url(&self, plan: &Plan, attempt: usize) -> String {
         let urls = &plan.template.urls;
-        self.fill(&urls[(self.order.buyer as usize + attempt) % urls.len()])
+        self.fill(&urls[(self.order.buyer.unsigned_abs() as usize + attempt) % urls.len()])
     }
 }
 
@@ -100,7 +128,16 @@ impl Log {
 
 impl<'a> Client<'a> {
     pub(super) fn new(user: &'a User<'a>, plan: &'a Plan, kind: RoundKind) -> Self {
-        Self { user, plan, kind, log: Log::default(), retries_help: true }
+        Self {
+            user,
+            plan,
+            kind,
+            log: Log::default(),
+            retries_help: true,
+            purchase_time: None,
+            buyers_with_orders: HashSet::new(),
+            first_order: None,
+        }
     }
 
     /// Builds the purchase, and lets the script take its earlier steps.
@@ -144,13 +181,8 @@ impl<'a> Client<'a> {
         purchase: serde_json::Value,
     ) -> anyhow::Result<Result<Outgoing, Exchange>> {
         let url = buyer.url(self.plan, 0);
-        let Order { buyer: number, seat, quantity } = buyer.order;
-        let order = json!({
-            "number": number, "seat": seat, "quantity": quantity, "key": buyer.key,
-            "url": url, "origin": origin(&url),
-        });
-        let arguments =
-            vec![Argument::Json(order), Argument::Cookies(buyer.cookies.clone()), Argument::Json(purchase)];
+        let mut arguments = buyer.for_script(self.plan);
+        arguments.push(Argument::Json(purchase));
         let returned = script::call(self.user, "prepare", arguments);
 
         let redirects: Vec<Vec<(u16, String)>> = script::ask(self.user, "takeRedirects", Vec::new())?;
@@ -201,23 +233,57 @@ impl<'a> Client<'a> {
         step: Step,
         meeting_point: Option<&'static str>,
     ) -> anyhow::Result<Responses> {
+        let started_at = Instant::now();
         let mut requests = Vec::from_iter(purchases.iter().filter_map(|it| self.start(it, meeting_point)));
         self.user.wait(&mut requests, None)?;
-        self.receive(purchases, requests, step)
+        let time = started_at.elapsed();
+        let responses = self.receive(purchases, requests, step)?;
+        if let [response] = &responses[..]
+            && response.is_success()
+            && response.retry == 0
+        {
+            self.purchase_time = Some(self.purchase_time.map_or(time, |earlier| earlier.min(time)));
+        }
+        Ok(responses)
     }
 
-    /// Sends a purchase, and calls `meanwhile` repeatedly until it has its response.
+    /// Sends a double click, and up to this many more copies at equal intervals while it is in flight.
+    pub(super) fn send_spread(
+        &mut self,
+        purchase: &Purchase,
+        copies: u32,
+        meeting_point: Option<&'static str>,
+    ) -> anyhow::Result<Responses> {
+        let mut requests = Vec::from_iter((0..2).filter_map(|_| self.start(purchase, meeting_point)));
+        let mut count = 2;
+        for copy in 0..copies {
+            if self.user.wait(&mut requests, self.purchase_time.map(|time| time / (copies + 1)))? && copy > 0
+            {
+                break;
+            }
+            requests.extend(self.start(purchase, None));
+            count += 1;
+        }
+        self.user.wait(&mut requests, None)?;
+        self.receive(&vec![purchase; count], requests, Step::First)
+    }
+
     pub(super) fn send_while(
         &mut self,
         purchase: &Purchase,
         step: Step,
-        mut meanwhile: impl FnMut() -> anyhow::Result<()>,
+        meanwhile: Meanwhile,
     ) -> anyhow::Result<Responses> {
         let mut requests = Vec::from_iter(self.start(purchase, None));
-        while !self.user.wait(&mut requests, Some(POLL_INTERVAL))? {
+        self.wait(&mut requests, meanwhile)?;
+        self.receive(&[purchase], requests, step)
+    }
+
+    pub(super) fn wait(&self, requests: &mut [Pending], meanwhile: Meanwhile) -> anyhow::Result<()> {
+        while !self.user.wait(requests, Some(POLL_INTERVAL))? {
             meanwhile()?;
         }
-        self.receive(&[purchase], requests, step)
+        Ok(())
     }
 
     /// Returns the responses `first`, and those of the retries that they need.
@@ -289,31 +355,46 @@ impl<'a> Client<'a> {
         let batch = if step == Step::FinalBurst { usize::MAX } else { self.log.responses.len() };
         let mut requests = requests.into_iter();
         let mut responses = Vec::new();
+        let has_follow_ups =
+            (self.plan.confirms() || self.plan.cancels()) && !matches!(step, Step::LateRetry | Step::Return);
         for Purchase { buyer, request, times_sent } in purchases {
-            let mut response = match request {
-                Err(rejection) => self.read(buyer, rejection, step, ScriptSays::EarlierStepRejected),
-                Ok(_) => self.classify(buyer, requests.next().expect("a request was started"), step)?,
+            let complete = |mut response: Response| {
+                (response.retry, response.batch) = (times_sent.get().saturating_sub(1), batch);
+                Arc::new(response)
             };
-            (response.retry, response.batch) = (times_sent.get().saturating_sub(1), batch);
-            responses.push(Arc::new(response));
+            responses.push(match request {
+                Err(rejection) => {
+                    complete(self.read(buyer, rejection, step, ScriptSays::EarlierStepRejected))
+                }
+                Ok(request) => {
+                    let pending = requests.next().expect("a request was started");
+                    let (exchange, received) = (pending.exchange(), pending.into_received());
+                    let says = self.ask_script(&exchange, &received)?;
+                    let response = complete(self.read(buyer, &exchange, step, says));
+                    self.log.mishaps.extend(exchange.has_timed_out.then_some(Doubt::TimedOut));
+                    if has_follow_ups && response.is_success() {
+                        self.log.placed.push(Placed::new(
+                            response.clone(),
+                            buyer,
+                            request,
+                            received,
+                            exchange,
+                        ));
+                    }
+                    response
+                }
+            });
         }
         self.log.responses.extend(responses.iter().cloned());
         Ok(responses)
     }
 
-    fn classify(&mut self, buyer: &Buyer, request: Pending, step: Step) -> anyhow::Result<Response> {
-        let exchange = request.exchange();
-        if exchange.has_timed_out {
-            self.log.mishaps.push(Doubt::TimedOut);
+    fn ask_script(&self, exchange: &Exchange, received: &Received) -> anyhow::Result<ScriptSays> {
+        if !self.plan.script.is_sale || !(1..500).contains(&exchange.status) {
+            return Ok(ScriptSays::Nothing);
         }
-        let says = match exchange.status {
-            1..500 if self.plan.script.is_sale => {
-                let is_sale = script::ask(self.user, "isSale", vec![Argument::Response(Box::new(request))])?;
-                if is_sale { ScriptSays::Sale } else { ScriptSays::NoSale }
-            }
-            _ => ScriptSays::Nothing,
-        };
-        Ok(self.read(buyer, &exchange, step, says))
+        let is_sale = script::ask(self.user, "isSale", vec![Argument::Response(Box::new(received.clone()))])?;
+        Ok(if is_sale { ScriptSays::Sale } else { ScriptSays::NoSale })
     }
 
     fn read(&self, buyer: &Buyer, exchange: &Exchange, step: Step, says: ScriptSays) -> Response {

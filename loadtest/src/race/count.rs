@@ -37,6 +37,8 @@ pub(super) struct Counter<'a> {
     cookies: Cookies,
     /// The count when the round began.
     pub(super) before: i64,
+    /// What a case has added to the count, and does not belong to the totals.
+    pub(super) ignored: i64,
     /// Whether the count has changed during a wait.
     pub(super) was_late: Cell<bool>,
 }
@@ -69,6 +71,7 @@ impl<'a> Counter<'a> {
             runtime,
             cookies: Cookies::default(),
             before: 0,
+            ignored: 0,
             was_late: false.into(),
         };
         Ok(Some(Self { before: counter.read()?, ..counter }))
@@ -90,7 +93,7 @@ impl<'a> Counter<'a> {
                 }
             },
         };
-        Ok(parse(&text, &description, self.source, self.unit)? - self.before)
+        Ok(parse(&text, &description, self.source, self.unit)? - self.before - self.ignored)
     }
 
     /// Waits until the count is stable. It waits longer while something is missing, and for an excess of

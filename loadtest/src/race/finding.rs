@@ -14,10 +14,17 @@ use super::responses::{Move, Readings, Reason};
 pub(super) enum Name {
     Overselling,
     LostReplies,
+    PaymentTimeout,
     Charges,
     Repeats,
+    SecondClick,
     LateRetry,
     Carts,
+    Confirmation,
+    Cancellation,
+    Expiry,
+    LatePayment,
+    Limit,
 }
 
 /// The result of a round.
@@ -50,8 +57,18 @@ pub(super) enum Finding {
 pub(super) enum Fault {
     Oversold { tickets: i64, is_exact: bool, shared_seat: Option<SharedSeat>, by_carts: bool },
     Overcharged { charges: i64, purchases: i64, cause: Cause },
-    SecondTicket { shows_one_id: bool },
+    SecondTicket { shows_one_id: bool, was_in_flight: bool },
     TicketDenied,
+    FulfilledTwice { tickets: i64, requests: Vec<String> },
+    ReleasedTwice { by: Release, had: i64, freed: i64, is_exact: bool },
+    LateTicket { tickets: i64 },
+    OverTheLimit { purchases: i64, tickets: i64 },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Release {
+    Cancellation,
+    Expiry,
 }
 
 /// What has led to an extra charge.
@@ -59,7 +76,8 @@ pub(super) enum Fault {
 pub(super) enum Cause {
     Unexplained,
     Repeat,
-    LostReply { call: String, reaction: Reaction },
+    SecondClick,
+    LostReply { call: String, reaction: Reaction, is_timeout: bool },
 }
 
 /// What a shop did wrong after a lost payment reply.
@@ -73,19 +91,64 @@ pub(super) enum Reaction {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Proof {
-    NoOversell { tickets: i64, is_exact: bool },
-    LostReplies { calls: Vec<String>, has_persisted: bool, has_not_retried: bool, is_from_round_1: bool },
-    ChargedOnce { charges: i64 },
-    NoSecondTicket { may_charge_twice: bool },
+    NoOversell {
+        tickets: i64,
+        is_exact: bool,
+    },
+    LostReplies {
+        calls: Vec<String>,
+        has_persisted: bool,
+        has_not_retried: bool,
+        is_from_round_1: bool,
+    },
+    ChargedOnce {
+        charges: i64,
+    },
+    NoSecondTicket {
+        may_charge_twice: bool,
+    },
     TicketAfterSellOut,
+    SecondClick,
+    PaymentTimeout {
+        call: String,
+        has_persisted: bool,
+    },
+    /// Each request has its status if the shop has never accepted it.
+    ConfirmedOnce {
+        requests: Vec<(String, Option<u16>)>,
+        was_counted_earlier: bool,
+    },
+    CancelledOnce {
+        requests: Vec<String>,
+        freed: i64,
+    },
+    ExpiredOnce {
+        freed: i64,
+    },
+    NoLateTicket {
+        was_paid_before: bool,
+    },
+    WithinLimit {
+        purchases: i64,
+        tickets: i64,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Skip {
-    NoProxy,
-    NoChargeCount,
+    /// The case needs this flag or placeholder.
+    Flag(&'static str),
+    MoreSeats,
+    NamedSeats,
+    AfterFailure,
+    AfterExtraCharge,
+    NoChargingCall,
+    NoTimeout,
+    NeverSoldOut,
+    CountHasHolds,
+    NothingExpired,
+    NothingResold,
     NoRepeats,
-    NeedsRepeats,
     HasPrepare,
     NoRepeatedTicket,
     NoCarts,
@@ -157,6 +220,13 @@ pub(super) enum Doubt {
     Backlog,
     OverchargedElsewhere,
 
+    // What follows a purchase.
+    Rejected { request: String, text: String },
+    NoTicket { request: String, text: String },
+    HoldTooShort,
+    NotSoldOutAgain(String),
+    OutOfBuyers,
+
     // The reset check has failed.
     MayKeepTickets,
     OversoldOnlyInCheck,
@@ -183,7 +253,7 @@ pub(super) enum Remark {
     // These describe the round.
     NoBurst,
     Burst { buyers: i64, quantity: i64, spread: Option<Duration>, competitors: i64, redirected: i64 },
-    TicketCount { before: i64, after: i64 },
+    TicketCount { before: i64, after: i64, has_unpaid_order: bool },
     BuyersCameLate,
     AllRejected,
     MissingText { flag: &'static str },

@@ -12,6 +12,8 @@ mod cases;
 mod client;
 mod count;
 mod finding;
+mod follow_up;
+mod orders;
 mod payment_proxy;
 mod plan;
 mod remarks;
@@ -93,20 +95,21 @@ async fn run_test(args: &RaceArgs) -> anyhow::Result<(Arc<Plan>, Summary)> {
         ),
         None => None,
     };
-    let run_round = async |kind| -> anyhow::Result<Outcome> {
+    let run_round = async |kind, is_last| -> anyhow::Result<Outcome> {
         if let Some(reset) = &reset {
             reset.run().await?;
         }
         let (plan, ledger, runtime) =
             (Arc::clone(&plan), proxy.as_ref().map(PaymentProxy::new_ledger), Handle::current());
         let session = session(plan.final_burst_max(kind) as usize);
-        in_session(session, move |user| round::run(user, &plan, kind, ledger.as_deref(), &runtime)).await
+        in_session(session, move |user| round::run(user, &plan, kind, is_last, ledger.as_deref(), &runtime))
+            .await
     };
     let summary = match plan.rounds {
         Some(rounds) => {
             rounds::run(rounds, run_round, |passed| outln!("{}", wording::progress(&passed, rounds))).await?
         }
-        None => Summary::Round(1, run_round(RoundKind::First).await?),
+        None => Summary::Round(1, run_round(RoundKind::First, true).await?),
     };
     Ok((plan, summary))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 
 use super::cases;
+use super::follow_up::FollowUp;
 use super::template::{Template, normalize_url};
 use crate::cli::RaceArgs;
 
@@ -16,6 +17,8 @@ pub(super) struct ScriptSteps {
     pub(super) reset: bool,
     pub(super) prepare: bool,
     pub(super) is_sale: bool,
+    pub(super) confirm: bool,
+    cancel: bool,
     count_tickets: bool,
     count_charges: bool,
     has_named_seats: bool,
@@ -72,6 +75,11 @@ pub(super) struct Plan {
     /// The payment URL that the shop must use, if the proxy runs.
     pub(super) proxy_url: Option<String>,
     pub(super) replays_keys: bool,
+    pub(super) confirmations: Vec<FollowUp>,
+    pub(super) cancellation: Option<FollowUp>,
+    /// How long the shop holds the seats of an unconfirmed order.
+    pub(super) hold: Option<Duration>,
+    pub(super) max_per_buyer: Option<i64>,
     /// `None` for a single round without a reset.
     pub(super) rounds: Option<u32>,
 }
@@ -137,6 +145,15 @@ impl Plan {
             count_wait: Duration::from_secs(args.count_wait.unwrap_or(2).into()),
             proxy_url,
             replays_keys: args.replay_keys,
+            confirmations: args
+                .confirm
+                .iter()
+                .map(|it| FollowUp::parse(it))
+                .collect::<Result<_, _>>()
+                .context("--confirm")?,
+            cancellation: args.cancel.as_deref().map(FollowUp::parse).transpose().context("--cancel")?,
+            hold: args.hold_seconds.map(|seconds| Duration::from_secs(seconds.into())),
+            max_per_buyer: args.max_per_buyer.map(i64::from),
             rounds: (args.rounds > 1 || has_reset_flag).then_some(args.rounds),
         };
         Ok(Self { repeaters: cases::repeaters(&plan, args.twice.is_none())?, ..plan })
@@ -145,6 +162,19 @@ impl Plan {
     /// How long an unexpected count must be stable.
     pub(super) fn long_wait(&self) -> Duration {
         5 * self.count_wait
+    }
+
+    /// How long the proxy holds a reply. The buyer's own request times out after 60 seconds.
+    pub(super) fn hold_reply_for(&self) -> Duration {
+        self.long_wait().min(Duration::from_secs(50))
+    }
+
+    pub(super) fn confirms(&self) -> bool {
+        !self.confirmations.is_empty() || self.script.confirm
+    }
+
+    pub(super) fn cancels(&self) -> bool {
+        self.cancellation.is_some() || self.script.cancel
     }
 
     /// Whether a single purchase comes first. The first burst needs two seats, and the final one another.

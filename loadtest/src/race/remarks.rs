@@ -18,7 +18,14 @@ pub(super) fn about(sale: &Sale, outcome: &Outcome) -> Vec<Remark> {
     let mut add = |applies: bool, remark| remarks.extend(applies.then_some(remark));
 
     if let Some(count) = sale.record.tickets {
-        add(is_round, Remark::TicketCount { before: count.before, after: count.before + count.rise });
+        add(
+            is_round,
+            Remark::TicketCount {
+                before: count.before,
+                after: count.after,
+                has_unpaid_order: sale.record.has_unpaid_order,
+            },
+        );
     }
     let has_responded = readings.any(|it| it.status != 0);
     let lacks_sold_text = !plan.sold_text.is_empty() && !readings.any(|it| it.has_sold_text);

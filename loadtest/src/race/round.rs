@@ -2,16 +2,19 @@
 //! ends with the counts. The cases share its seats and its buyer numbers.
 
 use std::collections::HashMap;
-use std::time::Instant;
+use std::mem;
+use std::time::Duration;
 
+use anyhow::{Context as _, ensure};
 use goose_k6::session::User;
 use tokio::runtime::Handle;
 
-use super::cases;
+use super::cases::{self, CART_SEATS, Resale};
 use super::client::{Buyer, Client, Responses, Retries};
 use super::count::{Counter, Unit};
-use super::finding::{Doubt, Outcome};
-use super::payment_proxy::{Call, Ledger};
+use super::finding::{Doubt, Name, Outcome, Skip};
+use super::orders::Placed;
+use super::payment_proxy::{Call, Ledger, Target};
 use super::plan::{Plan, RoundKind};
 use super::responses::{Kind, Readings, Step};
 use super::sale::{ChargeCount, FirstPayment, Moment, Record, Sale, TicketCount};
@@ -28,8 +31,8 @@ pub(super) struct Round<'a> {
     pub(super) charges: Option<Counter<'a>>,
     pub(super) ledger: Option<&'a Ledger>,
     pub(super) first_payment: FirstPayment,
-    /// Whether the first purchase, if there is one, has got exactly one ticket.
-    pub(super) has_good_start: bool,
+    /// Whether each purchase so far seems to have got exactly one ticket.
+    pub(super) may_repeat: bool,
     /// The early responses. Until "sold out" is known, later ones are compared with them.
     pub(super) examples: Responses,
     /// Whether the shop has responded to a repeat with the same id.
@@ -48,6 +51,20 @@ pub(super) struct Round<'a> {
     pub(super) quantity: i64,
     /// The extra charges that were still there after a case had waited for their refund.
     pub(super) extra_charges: i64,
+    /// The payment call whose lost reply has left a charge.
+    pub(super) charging_call: Option<Target>,
+    /// Whether the first order was in the ticket count, or in the charge count, before its confirmation.
+    pub(super) counts_unconfirmed: bool,
+    charges_unconfirmed: bool,
+    /// Whether the last order stays unconfirmed, so that it can expire.
+    keeps_last_order: bool,
+    has_outlasted_hold: bool,
+    /// Whether the first order could not be confirmed, so that no other could be.
+    cannot_confirm: bool,
+    pub(super) unpaid: Option<Placed>,
+    /// The orders whose seats have been sold again.
+    pub(super) released: Vec<Placed>,
+    pub(super) last_resale: Resale,
 }
 
 /// Runs a round, and judges it. Fails only before the first purchase.
@@ -55,12 +72,14 @@ pub(super) fn run(
     user: &User,
     plan: &Plan,
     kind: RoundKind,
+    is_last: bool,
     ledger: Option<&Ledger>,
     runtime: &Handle,
 ) -> anyhow::Result<Outcome> {
     if plan.script.reset {
         script::call(user, "reset", Vec::new())?;
     }
+    let mut table = cases::table_for(plan, kind, is_last);
     let mut round = Round {
         plan,
         kind,
@@ -69,7 +88,7 @@ pub(super) fn run(
         charges: Counter::start(Unit::Charge, user, plan, runtime)?,
         ledger,
         first_payment: FirstPayment::default(),
-        has_good_start: !plan.has_lone_purchase(),
+        may_repeat: !plan.has_lone_purchase(),
         examples: Vec::new(),
         has_keys: false,
         repeater: None,
@@ -80,6 +99,15 @@ pub(super) fn run(
         second_tickets: 0,
         quantity: 1,
         extra_charges: 0,
+        charging_call: None,
+        counts_unconfirmed: false,
+        charges_unconfirmed: false,
+        keeps_last_order: table.iter().any(|row| row.name == Name::Expiry && row.skip.is_none()),
+        has_outlasted_hold: false,
+        cannot_confirm: false,
+        unpaid: None,
+        released: Vec::new(),
+        last_resale: Resale::default(),
     };
     if !plan.has_named_seats && plan.template.gives_each_buyer_a_seat() {
         round.client.log.mishaps.push(Doubt::OwnSeats);
@@ -88,19 +116,29 @@ pub(super) fn run(
     if plan.has_lone_purchase() {
         round.attempt(Round::buy_first);
     }
-    let mut table = cases::table();
-    for row in table.iter_mut().filter(|row| row.needs(plan, kind).is_ok()) {
+    for row in table.iter_mut().filter(|row| !row.is_after_sale()) {
         if !round.has_failed() {
-            let started_at = Instant::now();
-            round.attempt(|round| row.case.send(round));
-            row.time = started_at.elapsed();
+            row.send(&mut round);
         }
     }
     let remembers_buyers =
         kind == RoundKind::ResetCheck && round.tickets.is_none() && round.remembers_buyers();
 
     let record = round.finish();
-    Ok(Outcome { remembers_buyers, ..cases::judge(&table, &Sale::new(plan, kind, &record)) })
+    let sale = Sale::new(plan, kind, &record);
+
+    // These cases release seats, so they come after the totals. A mishap leaves the free seats unknown.
+    let mut mishap = sale.doubt.clone();
+    for row in table.iter_mut().filter(|row| row.is_after_sale() && row.skip.is_none()) {
+        if mishap.is_none() && !sale.says_sold_out() {
+            row.skip = Some(Skip::NeverSoldOut);
+        } else if mishap.is_none() {
+            row.send(&mut round);
+            mishap = round.client.log.mishaps.first().cloned();
+        }
+        row.mishap.clone_from(&mishap);
+    }
+    Ok(Outcome { remembers_buyers, ..cases::judge(&table, &sale) })
 }
 
 impl Round<'_> {
@@ -122,6 +160,61 @@ impl Round<'_> {
     pub(super) fn crowd_buyer(&mut self, seat: i64, quantity: i64) -> Buyer {
         self.crowd_buyers += 1;
         Buyer::new(self.plan.twice + self.crowd_buyers, seat, quantity)
+    }
+
+    /// Returns one of the `--buyers` who buys alone, before the bursts.
+    pub(super) fn lone_buyer(&mut self) -> Buyer {
+        self.early_buyers += 1;
+        self.crowd_buyer(self.plan.seats + 1 - self.early_buyers, 1)
+    }
+
+    pub(super) fn late_buyers_left(&self) -> i64 {
+        self.plan.seats + 1 - self.early_buyers.min(1) - self.late_buyers
+    }
+
+    pub(super) fn free_seats(&self) -> i64 {
+        self.plan.seats
+            - if self.plan.has_named_seats { self.early_buyers.max(self.taken) } else { self.taken }
+    }
+
+    /// Says whether a case can take these seats, and leave three for the bursts, and those of the carts.
+    pub(super) fn can_spare(&self, seats: i64, before_carts: bool) -> Result<(), Skip> {
+        let for_carts = if before_carts { 2 * CART_SEATS } else { 2 * (self.quantity - 1) };
+        let has_enough = self.plan.has_lone_purchase() && self.free_seats() >= seats + 3 + for_carts;
+        if has_enough { Ok(()) } else { Err(Skip::MoreSeats) }
+    }
+
+    pub(super) fn take_orders(&mut self) -> Vec<Placed> {
+        self.client.take_orders(&self.examples)
+    }
+
+    /// Confirms each new order, if the shop needs that.
+    pub(super) fn confirm_orders(&mut self) -> anyhow::Result<()> {
+        let orders = self.take_orders();
+        self.client.confirm(orders, &mut || Ok(()))
+    }
+
+    /// Confirms the orders from the final burst on. `time` has passed since it began.
+    pub(super) fn confirm_last_orders(&mut self, time: Duration) -> anyhow::Result<()> {
+        self.has_outlasted_hold = self.plan.hold.is_some_and(|hold| time > hold);
+        let mut orders = self.take_orders();
+        self.unpaid = orders.pop_if(|_| self.keeps_last_order && !self.counts_unconfirmed);
+        // In the totals, its seats count as sold.
+        if let (Some(order), Some(counter)) = (&self.unpaid, &mut self.tickets) {
+            counter.ignored -= order.response.order.quantity;
+        }
+        self.client.confirm(orders, &mut || Ok(()))
+    }
+
+    /// Returns the ticket count once it has the earlier purchases, which must not count as later ones.
+    pub(super) fn await_tickets(&self) -> anyhow::Result<i64> {
+        let count = self.tickets.as_ref().context("there is no ticket count")?.reach(self.taken)?;
+        ensure!(
+            count >= self.taken,
+            "the ticket count rose by only {count} for the first {} seats",
+            self.taken
+        );
+        Ok(count)
     }
 
     /// The first early buyer has used one of their numbers, and the highest seat.
@@ -169,6 +262,7 @@ impl Round<'_> {
 
     /// Adds the seats that these responses took, and returns their number. Waits for a queue.
     pub(super) fn add_taken(&mut self, responses: &Responses) -> anyhow::Result<i64> {
+        self.confirm_orders()?;
         let added = match &self.tickets {
             None => self.likely_seats(responses),
             Some(counter) => {
@@ -207,7 +301,7 @@ impl Round<'_> {
     }
 
     fn has_failed(&self) -> bool {
-        self.early_buyers > 0 && !self.examples.iter().any(|it| it.is_success())
+        self.cannot_confirm || (self.early_buyers > 0 && !self.examples.iter().any(|it| it.is_success()))
     }
 
     /// A single purchase shows what a sale looks like, and which payment calls it makes.
@@ -223,6 +317,23 @@ impl Round<'_> {
             return Ok(());
         }
         self.taken = 1;
+        let has_risen = |counter: &Option<Counter>| match counter {
+            Some(counter) if self.plan.confirms() => counter.read().map(|rise| rise > 0),
+            _ => Ok(false),
+        };
+        (self.counts_unconfirmed, self.charges_unconfirmed) =
+            (has_risen(&self.tickets)?, has_risen(&self.charges)?);
+        self.attempt(Self::confirm_orders);
+        self.cannot_confirm = self.plan.confirms()
+            && self
+                .client
+                .log
+                .mishaps
+                .iter()
+                .any(|it| matches!(it, Doubt::Rejected { .. } | Doubt::StepFailed(_)));
+        if self.cannot_confirm {
+            return Ok(());
+        }
 
         // Later, these seats would look like the second ticket of a repeat.
         let rise = self.tickets.as_ref().map(Counter::read).transpose()?.unwrap_or_default();
@@ -235,7 +346,7 @@ impl Round<'_> {
             let is_charged = charges.reach(1)? > 0;
             self.first_payment = FirstPayment { is_charged, calls: self.calls_since(first_call) };
         }
-        self.has_good_start = true;
+        self.may_repeat = true;
         Ok(())
     }
 
@@ -255,14 +366,15 @@ impl Round<'_> {
 
     /// Reads the final counts. A reset check also waits for the charges, so that its late charges and
     /// refunds do not reach the first round.
-    fn finish(mut self) -> Record {
+    fn finish(&mut self) -> Record {
         let (seats, has_failed) = (self.plan.seats, self.has_failed());
-        let tickets = self.tickets.take().and_then(|counter| {
+        let tickets = self.tickets.as_ref().and_then(|counter| {
             let rise =
                 self.client.log.attempt(if has_failed { counter.read() } else { counter.settle(seats) })?;
             let (before, was_late) = (counter.before, counter.was_late.get());
             Some(TicketCount {
                 before,
+                after: before + rise + counter.ignored,
                 rise,
                 before_burst: self.taken,
                 second_tickets: self.second_tickets,
@@ -272,22 +384,23 @@ impl Round<'_> {
 
         // A correct shop has sold the first cart, and as many as fitted into the seats of the final burst.
         let carts = 1 + (seats - self.taken).div_euclid(self.quantity);
-        let expected = seats - carts * (self.quantity - 1);
+        let uncharged = i64::from(self.unpaid.is_some() && !self.charges_unconfirmed);
+        let expected = seats - carts * (self.quantity - 1) - uncharged;
         let charges = self.charges.as_ref().filter(|_| !has_failed).map(|counter| {
             let rise =
                 counter.settle(expected + self.extra_charges).map_err(|error| script::summary(&error))?;
-            Ok(ChargeCount { rise, expected, has_awaited_refunds: self.extra_charges > 0 })
+            Ok(ChargeCount { rise, expected, uncharged, has_awaited_refunds: self.extra_charges > 0 })
         });
 
-        let calls = self.calls_since(0);
-        let log = self.client.log;
         Record {
-            responses: log.responses,
-            mishaps: log.mishaps,
+            responses: mem::take(&mut self.client.log.responses),
+            mishaps: mem::take(&mut self.client.log.mishaps),
             tickets,
             charges,
-            calls,
-            first_payment: self.first_payment,
+            calls: self.calls_since(0),
+            first_payment: mem::take(&mut self.first_payment),
+            has_unpaid_order: self.unpaid.is_some(),
+            has_outlasted_hold: self.has_outlasted_hold,
         }
     }
 }

@@ -23,16 +23,17 @@ pub(super) enum Progress {
     Round(u32),
 }
 
+/// `run_round` also learns whether the round is the last.
 pub(super) async fn run(
     rounds: u32,
-    mut run_round: impl AsyncFnMut(RoundKind) -> anyhow::Result<Outcome>,
+    mut run_round: impl AsyncFnMut(RoundKind, bool) -> anyhow::Result<Outcome>,
     report: impl Fn(Progress),
 ) -> anyhow::Result<Summary> {
-    let reset_check = run_round(RoundKind::ResetCheck).await?;
+    let reset_check = run_round(RoundKind::ResetCheck, false).await?;
     if reset_check.remembers_buyers {
         // The shop returns a buyer's existing ticket, so repeat with the same buyers. Tickets that survive
         // the reset then count on top of the new sales, and fail the check.
-        let second_check = run_round(RoundKind::ResetCheck).await?;
+        let second_check = run_round(RoundKind::ResetCheck, false).await?;
         if second_check.verdict() != Verdict::Pass {
             return Ok(Summary::ResetCheck(second_check, Doubt::MayKeepTickets));
         }
@@ -42,11 +43,13 @@ pub(super) async fn run(
     }
 
     let mut number = 1;
-    let mut last = run_round(RoundKind::First).await?;
+    let mut last = run_round(RoundKind::First, rounds == 1).await?;
     while last.verdict() == Verdict::Pass && number < rounds {
         report(Progress::Round(number));
         number += 1;
-        let next = run_round(if number == 2 { RoundKind::AllSeats } else { RoundKind::Later }).await?;
+        let next =
+            run_round(if number == 2 { RoundKind::AllSeats } else { RoundKind::Later }, number == rounds)
+                .await?;
         last = carry_over(&last, next);
     }
 
@@ -70,6 +73,8 @@ fn carry_over(earlier: &Outcome, mut next: Outcome) -> Outcome {
         }
         next.set(Name::LostReplies, Finding::Pass(proof));
     }
+
+    next.set(Name::PaymentTimeout, earlier.finding(Name::PaymentTimeout).clone());
 
     let as_earlier = |remark: &Remark| match remark {
         Remark::Throttled { .. } | Remark::ThrottledEarlier => Some(Remark::ThrottledEarlier),
@@ -120,7 +125,11 @@ mod tests {
         } else {
             Finding::Skipped(Skip::OtherRound)
         };
-        let cases = [(Name::Overselling, finding), (Name::LostReplies, lost_replies)];
+        let cases = [
+            (Name::Overselling, finding),
+            (Name::LostReplies, lost_replies),
+            (Name::PaymentTimeout, Finding::Skipped(Skip::Flag("--payment-proxy"))),
+        ];
         Outcome {
             cases: cases.map(|(name, finding)| CaseResult { name, finding, time: Duration::ZERO }).to_vec(),
             remarks: Vec::from_iter(words.contains("early").then_some(Remark::SoldOutTooEarly { buyers: 1 })),
@@ -141,7 +150,7 @@ mod tests {
     /// `runs` has the reset check, and then each round that must run.
     async fn play(runs: &str, rounds: u32) -> Outcome {
         let mut runs = runs.split(',');
-        let summary = run(rounds, async |_| Ok(outcome(runs.next().unwrap())), drop).await.unwrap();
+        let summary = run(rounds, async |_, _| Ok(outcome(runs.next().unwrap())), drop).await.unwrap();
         assert_eq!(runs.next(), None);
         summary.into_outcome()
     }

@@ -8,6 +8,7 @@ use kit_text::input::{http_url, with_scheme};
 use regex::regex;
 use service_kit::file::{self, KIB};
 
+use super::responses::one_line;
 use crate::cli::{CURL, RaceArgs};
 
 const DEFAULT_BODY: &str = r#"{"buyer": "{buyer}"}"#;
@@ -47,6 +48,13 @@ impl Template {
         self.texts().any(|text| text.contains(placeholder))
     }
 
+    /// Returns the method and the path.
+    pub(super) fn name(&self) -> String {
+        let url = &self.urls[0];
+        let path = url[origin(url).len()..].split('?').next().filter(|path| !path.is_empty());
+        format!("{} {}", self.method, one_line(path.unwrap_or("/"), 40))
+    }
+
     /// Whether the shop can tell the buyers apart. Their idempotency keys do not count.
     pub(super) fn identifies_buyers(&self) -> bool {
         let headers = self.headers.iter().filter(|(name, _)| !is_key_header(name)).map(|(_, value)| value);
@@ -67,7 +75,7 @@ pub(super) fn origin(url: &str) -> String {
     Vec::from_iter(url.split(['/', '?', '#']).take(3)).join("/")
 }
 
-fn is_key_header(name: &str) -> bool {
+pub(super) fn is_key_header(name: &str) -> bool {
     name.ends_with("idempotency-key")
 }
 
@@ -199,6 +207,10 @@ fn parse_headers(lines: &[String]) -> anyhow::Result<IndexMap<String, String>> {
 
 /// Guesses from the first character, because a body with placeholders such as `{buyer}` is not valid JSON
 /// yet.
-fn is_json(body: &str) -> bool {
+pub(super) fn is_json(body: &str) -> bool {
     body.trim_start().starts_with(['{', '['])
+}
+
+pub(super) fn content_type(body: &str) -> &'static str {
+    if is_json(body) { "application/json" } else { "application/x-www-form-urlencoded" }
 }

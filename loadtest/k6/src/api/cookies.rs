@@ -1,7 +1,6 @@
 //! The cookie API of `k6/http`: `CookieJar` objects, and the `cookies` property of a request and a response.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 
 use cookie_store::RawCookie;
@@ -42,13 +41,13 @@ const METHODS: [(&str, Method); 4] = [
 pub(crate) fn object<'js>(call: &Call<'js>, jar: &Jar) -> Result<Value<'js>> {
     let object = Object::new(call.ctx.clone())?;
     for (name, method) in METHODS {
-        let jar = Rc::clone(jar);
+        let jar = Jar::clone(jar);
         object.set(name, call.function(move |call| method(call, &jar, &read_url(call)?))?)?;
     }
 
-    let jar = Rc::clone(jar);
+    let jar = Jar::clone(jar);
     let select = call.function(move |call| {
-        call.vu.selected_jar.set(Some(Rc::clone(&jar)));
+        call.vu.selected_jar.set(Some(Jar::clone(&jar)));
         call.to_js(())
     });
     object.prop(SELECT_KEY, Property::from(select?))?;

@@ -1,6 +1,5 @@
 //! Converts the JavaScript arguments of a `k6/http` request, `(url, body, params)`, to [`Params`].
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -40,7 +39,7 @@ pub(crate) fn defaults(vu: &Vu, method: &str) -> Params {
         headers: vec![("user-agent".to_owned(), options.user_agent.clone())],
         referer: None,
         cookies: Vec::new(),
-        jar: Rc::clone(&vu.jar.borrow()),
+        jar: vu.jar.borrow().clone(),
         jar_cookies: Vec::new(),
         tags: vu.tags.borrow().iter().map(|(name, value)| (name.clone(), value.clone())).collect(),
         timeout: DEFAULT_TIMEOUT,

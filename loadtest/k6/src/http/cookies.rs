@@ -3,32 +3,32 @@
 //! `cookie_store` parses cookies and matches them to URLs. Its own store is not used, because it forgets the
 //! order in which the cookies were created, and the `Cookie` header needs that order (RFC 6265, section 5.4).
 
-use std::cell::RefCell;
 use std::cmp::Reverse;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use cookie_store::{Cookie, RawCookie};
 use indexmap::IndexMap;
+use parking_lot::Mutex;
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, SET_COOKIE};
 
-/// A jar that is shared between the script and the requests of one virtual user.
-pub(crate) type Jar = Rc<CookieJar>;
+/// A jar that is shared between the script and its requests.
+pub(crate) type Jar = Arc<CookieJar>;
 
 #[derive(Default)]
 pub(crate) struct CookieJar {
     /// By domain, path and name, the oldest first. A new value keeps the position of the old one.
-    cookies: RefCell<IndexMap<[String; 3], Cookie<'static>>>,
+    cookies: Mutex<IndexMap<[String; 3], Cookie<'static>>>,
 }
 
 impl CookieJar {
     pub(crate) fn is_empty(&self) -> bool {
-        self.cookies.borrow().is_empty()
+        self.cookies.lock().is_empty()
     }
 
     /// Returns the names and values to send to `url`: the longest path first, and then the oldest cookie.
     pub(crate) fn get(&self, url: &Url) -> Vec<(String, String)> {
-        let cookies = self.cookies.borrow();
+        let cookies = self.cookies.lock();
         let mut matches: Vec<_> =
             cookies.values().filter(|cookie| cookie.matches(url) && !cookie.is_expired()).collect();
         matches.sort_by_key(|cookie| Reverse(cookie.path.len()));
@@ -40,9 +40,9 @@ impl CookieJar {
         let Ok(cookie) = Cookie::try_from_raw_cookie(cookie, url) else { return };
         let key = [String::from(&cookie.domain), String::from(&cookie.path), cookie.name().to_owned()];
         if cookie.is_expired() {
-            self.cookies.borrow_mut().shift_remove(&key);
+            self.cookies.lock().shift_remove(&key);
         } else {
-            self.cookies.borrow_mut().insert(key, cookie);
+            self.cookies.lock().insert(key, cookie);
         }
     }
 }

@@ -21,7 +21,7 @@ tokio::task_local! {
     static CONNECTED_AT: Cell<Option<Instant>>;
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Reply {
     /// 0 if there is no response.
     pub(crate) status: u16,
@@ -43,6 +43,7 @@ pub(crate) struct Reply {
 }
 
 /// A request error, with k6's `error_code` for it.
+#[derive(Clone)]
 pub(crate) struct RequestError {
     pub(crate) code: u16,
     pub(crate) text: String,

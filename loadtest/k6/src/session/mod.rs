@@ -24,6 +24,7 @@ pub use crate::http::Exchange;
 use crate::load::Load;
 use crate::options::Options;
 use crate::test::{self, Test};
+pub use crate::transfer::Received;
 use crate::{attack, monitor};
 
 /// How long a meeting point waits for a VU, and how long a step may compute. Logging in all VUs can be slow,

@@ -7,10 +7,11 @@ use rquickjs::function::Rest;
 use rquickjs::{Function, Object, Value};
 
 use super::outgoing::{Cookies, Outgoing};
-use super::user::{Pending, WAIT_MAX};
+use super::user::WAIT_MAX;
 use crate::api::{self, Call};
 use crate::http::Exchange;
 use crate::script::{CallError, Script};
+use crate::transfer::{Received, Transfer};
 
 /// The global object in which the supplied module registers the steps.
 const STEPS: &str = "__steps";
@@ -38,7 +39,7 @@ pub enum Argument {
     /// Becomes a `CookieJar` of `k6/http`.
     Cookies(Cookies),
     /// A finished request, which becomes a response of `k6/http`.
-    Response(Box<Pending>),
+    Response(Box<Received>),
 }
 
 /// The result of a step.
@@ -91,7 +92,9 @@ fn to_js<'js>(call: &Call<'js>, argument: Argument) -> rquickjs::Result<Value<'j
     match argument {
         Argument::Json(json) => call.ctx.json_parse(json.to_string()),
         Argument::Cookies(cookies) => api::jar_object(call, &cookies.0),
-        Argument::Response(pending) => api::response(call, pending.0),
+        Argument::Response(received) => {
+            api::response(call, Transfer::from_received(*received, &call.vu.outbox))
+        }
     }
 }
 

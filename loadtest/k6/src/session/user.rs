@@ -12,7 +12,7 @@ use crate::http::Exchange;
 use crate::meeting::Event;
 use crate::script;
 use crate::test::Test;
-use crate::transfer::Transfer;
+use crate::transfer::{Received, Transfer};
 use crate::vu::{Interrupted, Iteration, OnStop, Vu};
 
 /// The limit for one step or one wait.
@@ -46,6 +46,11 @@ impl Pending {
     /// Returns the response, once [`User::wait`] has returned true.
     pub fn exchange(&self) -> Exchange {
         self.0.exchange()
+    }
+
+    /// Keeps the response for a step of the script.
+    pub fn into_received(self) -> Received {
+        self.0.into_received()
     }
 }
 

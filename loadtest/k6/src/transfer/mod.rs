@@ -40,6 +40,16 @@ pub(crate) struct Transfer {
     pending: Option<(oneshot::Receiver<Reply>, Connection)>,
 }
 
+/// A finished request with its response, which another virtual user can use too.
+#[derive(Clone)]
+pub struct Received {
+    params: Params,
+    first_url: String,
+    sent: Vec<Request>,
+    redirects: Vec<(u16, String)>,
+    reply: Reply,
+}
+
 /// What to do after polling for a reply.
 enum Next {
     Wait,
@@ -106,6 +116,16 @@ impl Transfer {
             error: reply.error.as_ref().map(|error| error.text.clone()),
             has_timed_out: reply.error_code() == RequestError::TIMEOUT,
         }
+    }
+
+    pub(crate) fn into_received(self) -> Received {
+        let Self { params, first_url, sent, redirects, reply, .. } = self;
+        Received { params, first_url, sent, redirects, reply }
+    }
+
+    pub(crate) fn from_received(received: Received, outbox: &Rc<Outbox>) -> Self {
+        let Received { params, first_url, sent, redirects, reply } = received;
+        Self { params, first_url, sent, redirects, reply, outbox: Rc::clone(outbox), pending: None }
     }
 
     /// Polls for the reply to the request in flight, and processes it if it has arrived.

@@ -13,6 +13,7 @@ use crate::http::{ExpectedStatuses, Jar, Reply, Request, RequestError};
 use crate::outbox::Outbox;
 
 /// The script's request parameters. Following a redirect updates them.
+#[derive(Clone)]
 pub(crate) struct Params {
     pub(crate) method: String,
     pub(crate) url: String,
@@ -38,6 +39,7 @@ pub(crate) struct Params {
     pub(crate) argument_error: Option<RequestError>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Cookie {
     pub(crate) name: String,
     pub(crate) value: String,

@@ -10,7 +10,7 @@ use crate::race::responses::{Kind, Step};
 use crate::race::round::{Round, is_only_declined};
 use crate::race::sale::Sale;
 
-const CART_SEATS: i64 = 2;
+pub(in crate::race) const CART_SEATS: i64 = 2;
 
 #[derive(Default)]
 pub(super) struct Carts {
@@ -40,12 +40,13 @@ impl Case for Carts {
             rise => round.client.log.mishaps.push(Doubt::CartCountedAs { rise }),
         }
 
+        round.examples.push(responses[0].clone());
+
         // Its buyer repeats it, because a shop may handle carts in other code than single seats.
         if self.is_sold && round.plan.twice > 0 && round.second_tickets == 0 {
             let repeats = round.client.send_retrying(&purchase, Step::CartRepeat, round.retries())?;
-            count_second_cart(round, &[&responses[..], &repeats].concat())?;
+            count_second_cart(round, &[&responses[1..], &repeats].concat())?;
         }
-        round.examples.push(responses[0].clone());
         Ok(())
     }
 
@@ -61,6 +62,7 @@ impl Case for Carts {
 }
 
 fn count_second_cart(round: &mut Round, responses: &Responses) -> anyhow::Result<()> {
+    round.confirm_orders()?;
     if round.tickets.is_some() {
         return round.count_second_tickets(round.early_buyers + CART_SEATS);
     }

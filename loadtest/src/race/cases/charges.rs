@@ -16,14 +16,16 @@ pub(super) struct Charges {
 
 impl Case for Charges {
     fn needs(&self, plan: &Plan, _: RoundKind) -> Result<i64, Skip> {
-        plan.charges.as_ref().map(|_| 0).ok_or(Skip::NoChargeCount)
+        plan.charges.as_ref().map(|_| 0).ok_or(Skip::Flag("--charges"))
     }
 
     fn send(&mut self, round: &mut Round) -> anyhow::Result<()> {
         // If the count fails, so will the final one, which reports that.
-        if let Some(Ok(charges)) = round.charges.as_ref().map(|counter| counter.await_refunds(round.taken)) {
+        if let Some(Ok(charges)) =
+            round.charges.as_ref().map(|counter| counter.await_refunds(round.taken + round.extra_charges))
+        {
             *self = Self { after_repeats: charges, counted_at: round.now() };
-            round.extra_charges += (charges - round.taken).max(0);
+            round.extra_charges = round.extra_charges.max(charges - round.taken);
         }
         Ok(())
     }

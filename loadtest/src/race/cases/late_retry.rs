@@ -15,7 +15,7 @@ pub(super) struct LateRetry;
 impl Case for LateRetry {
     fn needs(&self, plan: &Plan, _: RoundKind) -> Result<i64, Skip> {
         match plan.twice {
-            0 => Err(Skip::NeedsRepeats),
+            0 => Err(Skip::NoRepeats),
             // After `prepare`, the retry is another request. It then only helps to find ids, which a count
             // makes needless.
             _ if plan.script.prepare && plan.tickets.is_some() => Err(Skip::HasPrepare),

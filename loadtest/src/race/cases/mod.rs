@@ -1,22 +1,33 @@
 //! The table of cases. A case is one experiment: what it needs, how it sends its buyers, and how it judges
 //! its evidence. Judging waits for the end of the round, when "sold out" is known, and has no side effects.
 
+mod cancellation;
 mod carts;
 mod charges;
+mod confirmation;
+mod expiry;
+mod late_payment;
 mod late_retry;
+mod limit;
 mod lost_replies;
 mod overselling;
+mod payment_timeout;
 mod repeats;
+mod resale;
+mod second_click;
 #[cfg(test)]
 mod tests;
+mod trial;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use buyers::Verdict;
 
+pub(super) use self::carts::CART_SEATS;
 pub(super) use self::lost_replies::CALLS_MAX;
-use super::finding::{CaseResult, Doubt, Finding, Name, Outcome, Proof, Remark, Skip};
+pub(super) use self::resale::Resale;
+use super::finding::{CaseResult, Cause, Doubt, Fault, Finding, Name, Outcome, Proof, Remark, Skip};
 use super::plan::{Plan, RoundKind};
 use super::remarks;
 use super::round::Round;
@@ -24,8 +35,13 @@ use super::sale::Sale;
 
 /// An experiment. The implementing type holds its evidence.
 pub(super) trait Case {
-    /// Returns the seats that it needs besides those of the repeats, or why it cannot run.
+    /// Returns the seats that the plan must reserve for it, or why it cannot run.
     fn needs(&self, plan: &Plan, kind: RoundKind) -> Result<i64, Skip>;
+
+    /// Says whether the earlier cases have left what it needs.
+    fn can_send(&self, _round: &Round) -> Result<(), Skip> {
+        Ok(())
+    }
 
     /// Sends its buyers, and collects the evidence. It is not called if the first purchase has failed.
     fn send(&mut self, round: &mut Round) -> anyhow::Result<()>;
@@ -38,33 +54,72 @@ pub(super) trait Case {
 }
 
 pub(super) struct Row {
-    name: Name,
-    pub(super) case: Box<dyn Case>,
+    pub(super) name: Name,
+    case: Box<dyn Case>,
+    pub(super) skip: Option<Skip>,
+    /// What went wrong before or in a case that comes after the sale.
+    pub(super) mishap: Option<Doubt>,
     /// How long it took to send.
-    pub(super) time: Duration,
+    time: Duration,
 }
 
 /// Returns the cases in the order in which they send.
-pub(super) fn table() -> [Row; 6] {
+fn table() -> [Row; 13] {
     [
         Row::new(Name::Repeats, repeats::Repeats),
+        Row::new(Name::SecondClick, second_click::SecondClick::default()),
         Row::new(Name::Charges, charges::Charges::default()),
         Row::new(Name::LostReplies, lost_replies::LostReplies::default()),
+        Row::new(Name::PaymentTimeout, payment_timeout::PaymentTimeout::default()),
         Row::new(Name::Carts, carts::Carts::default()),
+        Row::new(Name::Confirmation, confirmation::Confirmation::default()),
+        Row::new(Name::Limit, limit::Limit::default()),
         Row::new(Name::Overselling, overselling::Overselling::default()),
         Row::new(Name::LateRetry, late_retry::LateRetry),
+        Row::new(Name::Expiry, expiry::Expiry::default()),
+        Row::new(Name::Cancellation, cancellation::Cancellation::default()),
+        Row::new(Name::LatePayment, late_payment::LatePayment::default()),
     ]
+}
+
+/// Returns the table, in which the cases that this round cannot run are skipped.
+pub(super) fn table_for(plan: &Plan, kind: RoundKind, is_last: bool) -> [Row; 13] {
+    table().map(|row| {
+        // A reset check only counts the tickets. And a late refund would lower the next round's charges.
+        let is_for_other_round = (kind == RoundKind::ResetCheck && row.name != Name::Overselling)
+            || (row.is_after_sale() && plan.charges.is_some() && !is_last);
+        let skip = row.case.needs(plan, kind).err().or(is_for_other_round.then_some(Skip::OtherRound));
+        Row { skip, ..row }
+    })
 }
 
 impl Row {
     fn new(name: Name, case: impl Case + 'static) -> Self {
-        Self { name, case: Box::new(case), time: Duration::ZERO }
+        Self { name, case: Box::new(case), skip: None, mishap: None, time: Duration::ZERO }
     }
 
-    /// A reset check only counts the tickets.
-    pub(super) fn needs(&self, plan: &Plan, kind: RoundKind) -> Result<i64, Skip> {
-        let is_skipped = kind == RoundKind::ResetCheck && self.name != Name::Overselling;
-        if is_skipped { Err(Skip::OtherRound) } else { self.case.needs(plan, kind) }
+    pub(super) fn is_after_sale(&self) -> bool {
+        matches!(self.name, Name::Expiry | Name::Cancellation | Name::LatePayment)
+    }
+
+    pub(super) fn send(&mut self, round: &mut Round) {
+        self.skip = self.skip.or_else(|| self.case.can_send(round).err());
+        if self.skip.is_none() {
+            let started_at = Instant::now();
+            round.attempt(|round| self.case.send(round));
+            self.time = started_at.elapsed();
+        }
+    }
+
+    fn judge(&self, sale: &Sale) -> Finding {
+        match (self.skip.map_or_else(|| self.case.judge(sale), Finding::Skipped), &self.mishap) {
+            (finding @ Finding::Fail(_), _) => finding,
+            (finding, _) if self.skip.is_some() => finding,
+            // An oversold shop may keep a released seat to make up for that.
+            _ if self.is_after_sale() && sale.is_oversold => Finding::Skipped(Skip::AfterFailure),
+            (_, Some(mishap)) => Finding::unknown(mishap.clone()),
+            (finding, None) => finding,
+        }
     }
 }
 
@@ -75,7 +130,7 @@ pub(super) fn repeaters(plan: &Plan, is_default: bool) -> anyhow::Result<i64> {
     if demands.is_empty() {
         return Ok(plan.twice);
     }
-    let others: i64 = table().iter().filter_map(|row| row.needs(plan, RoundKind::First).ok()).sum();
+    let others: i64 = table().iter().filter_map(|row| row.case.needs(plan, RoundKind::First).ok()).sum();
     let repeaters = if is_default { plan.twice.min(plan.seats - others).max(1) } else { plan.twice };
     ensure!(
         plan.seats >= others + repeaters,
@@ -87,10 +142,8 @@ pub(super) fn repeaters(plan: &Plan, is_default: bool) -> anyhow::Result<i64> {
 }
 
 pub(super) fn judge(table: &[Row], sale: &Sale) -> Outcome {
-    let cases = table.iter().map(|row| {
-        let finding = row.needs(sale.plan, sale.kind).map_or_else(Finding::Skipped, |_| row.case.judge(sale));
-        CaseResult { name: row.name, finding, time: row.time }
-    });
+    let cases =
+        table.iter().map(|row| CaseResult { name: row.name, finding: row.judge(sale), time: row.time });
     let mut outcome =
         Outcome { cases: cases.collect(), readings: sale.readings.clone(), ..Outcome::default() };
     outcome.sort();
@@ -110,21 +163,33 @@ fn share_findings(outcome: &mut Outcome) {
         _ => outcome.set(Name::Carts, overselling),
     }
 
-    let [overselling, lost_replies] =
-        [Name::Overselling, Name::LostReplies].map(|name| outcome.finding(name).clone());
+    // A second click or a lost reply can explain what a more general case has found.
     let blames_stub =
         |doubt: &Doubt| matches!(doubt, Doubt::StubIgnoresKeys(_) | Doubt::StubRejectsRepeat { .. });
-    match (outcome.finding(Name::Charges), &lost_replies) {
-        // A lost reply explains the extra charge.
-        (_, Finding::Fail(_)) => outcome.set(Name::Charges, lost_replies),
-        (_, Finding::Unknown(doubts)) if doubts.iter().any(blames_stub) => {
-            outcome.set(Name::Charges, lost_replies)
+    for name in [Name::SecondClick, Name::PaymentTimeout, Name::LostReplies] {
+        match outcome.finding(name).clone() {
+            found @ Finding::Fail(Fault::SecondTicket { .. }) => outcome.set(Name::Repeats, found),
+            found if found.verdict() == Verdict::Fail || found.doubts().iter().any(blames_stub) => {
+                outcome.set(Name::Charges, found)
+            }
+            _ => {}
         }
-        // Only buyers who have lost a race show whether the shop charges them.
-        (Finding::Pass(_), _) if overselling.verdict() == Verdict::Unknown => {
-            outcome.set(Name::Charges, overselling)
+    }
+    let is_explained = match outcome.finding(Name::Charges) {
+        Finding::Fail(Fault::Overcharged { cause, .. }) => *cause != Cause::Unexplained,
+        _ => false,
+    };
+    for name in [Name::PaymentTimeout, Name::LostReplies] {
+        if is_explained && outcome.finding(name).doubts() == [Doubt::OverchargedElsewhere] {
+            outcome.set(name, Finding::Skipped(Skip::AfterFailure));
         }
-        _ => {}
+    }
+
+    // Only buyers who have lost a race show whether the shop charges them.
+    if let (Finding::Pass(_), unknown @ Finding::Unknown(_)) =
+        (outcome.finding(Name::Charges), outcome.finding(Name::Overselling))
+    {
+        outcome.set(Name::Charges, unknown.clone());
     }
     if let (Finding::Pass(_), Finding::Fail(_) | Finding::Unknown(_)) =
         (outcome.finding(Name::Repeats), outcome.finding(Name::Charges))

@@ -2,6 +2,8 @@
 //! compete for those. With more seats left, a few workers could sell them in full turns, so that no buyers
 //! meet at the last one. Single buyers then show what "sold out" looks like.
 
+use std::time::Instant;
+
 use goose_k6::session::Overlap;
 
 use super::Case;
@@ -42,10 +44,12 @@ impl Case for Overselling {
 
     fn send(&mut self, round: &mut Round) -> anyhow::Result<()> {
         round.attempt(leave_last_seats);
+        let started_at = Instant::now();
         self.overlaps = send_final_burst(round)?;
         round.client.retries_help = true;
         buy_last_carts(round)?;
-        buy_the_rest(round)
+        buy_the_rest(round)?;
+        round.confirm_last_orders(started_at.elapsed())
     }
 
     fn judge(&self, sale: &Sale) -> Finding {
@@ -174,6 +178,7 @@ fn send_final_burst(round: &mut Round) -> anyhow::Result<Vec<Overlap>> {
     for log in logs {
         round.client.log.responses.extend(log.responses);
         round.client.log.mishaps.extend(log.mishaps);
+        round.client.log.placed.extend(log.placed);
     }
     Ok(overlaps)
 }

@@ -17,9 +17,13 @@ impl Case for Repeats {
     }
 
     fn send(&mut self, round: &mut Round) -> anyhow::Result<()> {
-        let result = if round.has_good_start { repeat_purchases(round) } else { Ok(()) };
-        round.taken = round.read_with(&Vec::new()).only(|it| it.is_success()).buyers() + round.second_tickets;
-        result
+        // The case `second_click` takes the last turn.
+        for turn in 1..round.plan.repeaters {
+            if round.may_repeat {
+                take_turn(round, turn, 0)?;
+            }
+        }
+        Ok(())
     }
 
     fn judge(&self, sale: &Sale) -> Finding {
@@ -29,7 +33,7 @@ impl Case for Repeats {
             let shows_one_id = has_count
                 && !readings.any(|it| it.kind == Kind::SecondTicket)
                 && readings.any(|it| it.repeats_id);
-            return Finding::Fail(Fault::SecondTicket { shows_one_id });
+            return Finding::Fail(Fault::SecondTicket { shows_one_id, was_in_flight: false });
         }
 
         // An oversell leaves the total open, but the responses to the repeats may still be clear.
@@ -53,46 +57,49 @@ pub(super) fn suspects(readings: &Readings) -> Readings {
     readings.of_kind(&[Kind::SecondTicket, Kind::UnclearRepeat])
 }
 
-/// Stops as soon as a repeat seems to take a seat.
-fn repeat_purchases(round: &mut Round) -> anyhow::Result<()> {
+/// One buyer repeats its purchase, and spreads this many more copies. If a repeat seems to take a seat, no
+/// further buyer follows.
+pub(super) fn take_turn(round: &mut Round, turn: i64, copies: i64) -> anyhow::Result<()> {
     let Plan { repeaters, seats, .. } = *round.plan;
-    for turn in 1..=repeaters {
-        let buyer = round.early_buyer();
-        let responses =
-            round.until_accepted(buyer, |round, buyer| buy_twice(round, buyer, turn), is_only_declined)?;
-        round.examples.extend(responses);
-        let readings = round.read_with(&Vec::new());
-        if !readings.any(|it| it.is_success()) {
-            break;
-        }
-        round.has_keys = readings.any(|it| it.repeats_id);
-
-        let buyers = round.early_buyers;
-        let is_done = if let Some(counter) = &round.tickets {
-            // To save time, only two turns wait. The last one sees each ticket that a queue has delayed.
-            if turn == 1 || turn == repeaters || counter.read()? > buyers {
-                round.count_second_tickets(buyers)?;
-            }
-            round.second_tickets > 0
-        } else {
-            let suspects = suspects(&readings);
-            // An id shows only beside that of another buyer.
-            if buyers > 1 {
-                round.second_tickets = suspects.only(|it| !it.repeats_id).count();
-            }
-            // If one id is equal and another differs, only the refusals will explain why. That is worth one
-            // more turn.
-            let can_spare_seats = suspects.len() == 1 && buyers + 3 < seats;
-            suspects.any(|it| !it.repeats_id || !can_spare_seats)
-        };
-        if is_done {
-            break;
-        }
+    round.may_repeat = false;
+    let buyer = round.early_buyer();
+    let responses = round.until_accepted(
+        buyer,
+        |round, buyer| buy_twice(round, buyer, turn, copies),
+        is_only_declined,
+    )?;
+    round.examples.extend(responses);
+    round.confirm_orders()?;
+    let readings = round.read_with(&Vec::new());
+    if !readings.any(|it| it.is_success()) {
+        return Ok(());
     }
+    round.has_keys = readings.any(|it| it.repeats_id);
+
+    let buyers = round.early_buyers;
+    let is_done = if let Some(counter) = &round.tickets {
+        // To save time, only two turns wait. The last one sees each ticket that a queue has delayed.
+        if turn == 1 || turn == repeaters || counter.read()? > buyers {
+            round.count_second_tickets(buyers)?;
+        }
+        round.second_tickets > 0
+    } else {
+        let suspects = suspects(&readings);
+        // An id shows only beside that of another buyer.
+        if buyers > 1 {
+            round.second_tickets = suspects.only(|it| !it.repeats_id).count();
+        }
+        // If one id is equal and another differs, only the refusals will explain why. That is worth one more
+        // turn.
+        let can_spare_seats = suspects.len() == 1 && buyers + 3 < seats;
+        suspects.any(|it| !it.repeats_id || !can_spare_seats)
+    };
+    round.may_repeat = !is_done;
+    round.taken = readings.only(|it| it.is_success()).buyers() + round.second_tickets;
     Ok(())
 }
 
-fn buy_twice(round: &mut Round, buyer: Buyer, turn: i64) -> anyhow::Result<Responses> {
+fn buy_twice(round: &mut Round, buyer: Buyer, turn: i64, spread: i64) -> anyhow::Result<Responses> {
     let Plan { repeaters, seats, .. } = *round.plan;
     let retries = Retries::usual(false);
     let purchase = round.client.prepare(buyer.clone())?;
@@ -110,6 +117,8 @@ fn buy_twice(round: &mut Round, buyer: Buyer, turn: i64) -> anyhow::Result<Respo
             let of_other = round.client.retry(&other, copies.split_off(clicks.len()), retries)?;
             round.examples.extend(of_other);
             Some(copies).filter(|copies| copies.iter().any(|it| it.is_success())).unwrap_or_default()
+        } else if spread > 0 {
+            round.client.send_spread(&purchase, spread as u32, meeting_point)?
         } else {
             Vec::new()
         };

@@ -8,7 +8,8 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
 use self::Trait::*;
-use super::lost_replies::{LostReplies, Trial};
+use super::lost_replies::LostReplies;
+use super::trial::Trial;
 use super::*;
 use crate::cli::{Args, Command};
 use crate::race::payment_proxy::{Call, Reply};
@@ -194,6 +195,11 @@ fn call(path: &str, key: Option<u64>, status: u16, body: u64) -> Call {
     Call { route: name.clone(), name, key, identity: key.unwrap_or_default(), reply, ..Call::default() }
 }
 
+fn set_case(table: &mut [Row], name: Name, case: impl Case + 'static) {
+    let row = table.iter_mut().find(|row| row.name == name).unwrap();
+    row.case = Box::new(case);
+}
+
 fn play(seed: u64, shop_trait: Trait, has_carts: bool) -> (Plan, Outcome) {
     let mut shop = Shop::new(seed, has_carts);
     let (seats, quantity) = (shop.plan.seats, if has_carts { 2 } else { 1 });
@@ -266,8 +272,12 @@ fn play(seed: u64, shop_trait: Trait, has_carts: bool) -> (Plan, Outcome) {
         shop.charges += 1 + i64::from(is(&[ChargesALoser, ChargesALoserWhileStubRewordsReplays]));
     }
     let expected = seats - 2 * (quantity - 1);
-    shop.record.charges =
-        Some(Ok(ChargeCount { rise: shop.charges - 1, expected, has_awaited_refunds: has_extra_charge }));
+    shop.record.charges = Some(Ok(ChargeCount {
+        rise: shop.charges - 1,
+        expected,
+        uncharged: 0,
+        has_awaited_refunds: has_extra_charge,
+    }));
     let count = TicketCount {
         rise: shop.tickets,
         before_burst,
@@ -281,14 +291,16 @@ fn play(seed: u64, shop_trait: Trait, has_carts: bool) -> (Plan, Outcome) {
         peak_in_flight: if is(&[BuyersDidNotMeet]) { 1 } else { 100 },
         ..Overlap::default()
     };
-    let table = [
-        Row::new(Name::Repeats, repeats::Repeats),
-        Row::new(Name::Charges, charges),
-        Row::new(Name::LostReplies, LostReplies { trials }),
-        Row::new(Name::Carts, carts::Carts { is_sold: has_carts }),
-        Row::new(Name::Overselling, overselling::Overselling { overlaps: vec![overlap] }),
-        Row::new(Name::LateRetry, late_retry::LateRetry),
-    ];
+    let mut table = table_for(&shop.plan, RoundKind::First, true);
+    set_case(
+        &mut table,
+        Name::SecondClick,
+        second_click::SecondClick { copies: Some(3), ..Default::default() },
+    );
+    set_case(&mut table, Name::Charges, charges);
+    set_case(&mut table, Name::LostReplies, LostReplies { trials });
+    set_case(&mut table, Name::Carts, carts::Carts { is_sold: has_carts });
+    set_case(&mut table, Name::Overselling, overselling::Overselling { overlaps: vec![overlap] });
     let outcome = judge(&table, &Sale::new(&shop.plan, RoundKind::First, &shop.record));
     (shop.plan, outcome)
 }

@@ -3,11 +3,13 @@
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::{Method, Response, request};
 use parking_lot::Mutex;
-use tokio::sync::{OnceCell, oneshot};
+use tokio::sync::{Notify, OnceCell, oneshot};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::race::responses::one_line;
 
@@ -16,12 +18,15 @@ use crate::race::responses::one_line;
 const REPEATS_LOST_MAX: u32 = 5;
 /// Ten for each of the most buyers. Later calls are only forwarded.
 const CALLS_MAX: usize = 100_000;
+/// The observer cannot count while a script's step waits for this call.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(in crate::race) struct Ledger {
     state: Mutex<State>,
     /// Has a random key, so that the hashes reveal nothing about the requests.
     hasher: RandomState,
+    buyer_got_error: Notify,
 }
 
 #[derive(Default)]
@@ -73,6 +78,8 @@ pub(in crate::race) struct Target {
     pub(in crate::race) route: String,
     /// How many successful calls with this route come before it.
     pub(in crate::race) skip: usize,
+    /// If set, its connection stays open until the shop gives up. After this time, the reply is delivered.
+    pub(in crate::race) hold_for: Option<Duration>,
 }
 
 /// The target waits before and after the stub handles it, until its observer drops this value.
@@ -91,6 +98,7 @@ enum Loss {
     Repeats {
         identity: u64,
         left: u32,
+        held_until: Option<Instant>,
     },
 }
 
@@ -99,6 +107,7 @@ pub(super) enum Delivery {
     Deliver,
     LoseTarget,
     LoseRepeat,
+    HoldUntil(Instant),
 }
 
 impl Call {
@@ -132,9 +141,11 @@ impl Ledger {
 
     /// Delivers all further replies, if the shop has already noticed the lost one.
     pub(in crate::race) fn end_loss(&self) {
+        self.buyer_got_error.notify_waiters();
         let mut state = self.state.lock();
-        if let Loss::Repeats { identity, .. } = state.loss
-            && state.calls.iter().any(|call| call.identity == identity && call.is_closed)
+        if let Loss::Repeats { identity, held_until, .. } = state.loss
+            && (held_until.is_some()
+                || state.calls.iter().any(|call| call.identity == identity && call.is_closed))
         {
             state.loss = Loss::None;
         }
@@ -165,10 +176,11 @@ impl Ledger {
         Some(state.calls.len() - 1)
     }
 
-    /// Whether the call loses its reply if it succeeds.
+    /// Whether the call loses its reply at once if it succeeds.
     pub(super) fn is_target(&self, index: usize) -> bool {
         let state = self.state.lock();
-        matches!(&state.loss, Loss::First(Target { route, skip: 0 }) if *route == state.calls[index].route)
+        let Loss::First(Target { route, skip: 0, hold_for: None }) = &state.loss else { return false };
+        *route == state.calls[index].route
     }
 
     pub(super) async fn pause(&self, is_handled: bool) {
@@ -176,7 +188,7 @@ impl Ledger {
         let observer = self.state.lock().observer.clone();
         // Without an observer, the pause is dropped at once.
         drop(observer.map(move |observer| observer.send(Pause { is_handled, _resume })));
-        let _ = resumed.await;
+        let _ = timeout(PAUSE_MAX, resumed).await;
     }
 
     pub(super) fn add_reply(&self, index: usize, reply: &Response<Bytes>, is_replayed: bool) -> Delivery {
@@ -192,19 +204,33 @@ impl Ledger {
                 *skip -= 1;
                 Delivery::Deliver
             }
-            Loss::First(_) => {
-                *loss = Loss::Repeats { identity: call.identity, left: REPEATS_LOST_MAX };
-                Delivery::LoseTarget
+            Loss::First(target) => {
+                let held_until = target.hold_for.map(|time| Instant::now() + time);
+                *loss = Loss::Repeats { identity: call.identity, left: REPEATS_LOST_MAX, held_until };
+                held_until.map_or(Delivery::LoseTarget, Delivery::HoldUntil)
             }
-            Loss::Repeats { identity, left: left @ 1.. } if *identity == call.identity => {
+            Loss::Repeats { identity, left: left @ 1.., held_until } if *identity == call.identity => {
                 *left -= 1;
-                Delivery::LoseRepeat
+                held_until.map_or(Delivery::LoseRepeat, Delivery::HoldUntil)
             }
             _ => Delivery::Deliver,
         };
         call.is_lost = delivery != Delivery::Deliver;
         *has_lost |= call.is_lost;
         delivery
+    }
+
+    /// Holds a reply. Returns whether the shop has given up on it, by hanging up or with an error for its
+    /// buyer.
+    pub(super) async fn hold(&self, index: usize, until: Instant, hung_up: oneshot::Receiver<()>) -> bool {
+        let has_given_up = tokio::select! {
+            _ = hung_up => true,
+            () = self.buyer_got_error.notified() => true,
+            () = sleep_until(until) => false,
+        };
+        let call = &mut self.state.lock().calls[index];
+        (call.is_lost, call.is_closed) = (has_given_up, has_given_up);
+        has_given_up
     }
 
     pub(super) fn connection_closed(&self, index: usize) {
@@ -243,7 +269,7 @@ mod tests {
     /// The key `-` is none, and the status `open` is a 200 whose connection stays open.
     fn lost_steps(script: &str) -> Vec<usize> {
         let ledger = Ledger::default();
-        ledger.lose(Some(Target { route: "POST /pay/*".to_owned(), skip: 1 }));
+        ledger.lose(Some(Target { route: "POST /pay/*".to_owned(), skip: 1, hold_for: None }));
         let mut lost = Vec::new();
         for (position, step) in ["/pay/7 first x"].into_iter().chain(script.split(", ")).enumerate() {
             let [path, key, body, ref status @ ..] = step.split(' ').collect::<Vec<_>>()[..] else {

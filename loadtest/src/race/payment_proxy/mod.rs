@@ -20,7 +20,7 @@ use kit_output::errln;
 use parking_lot::Mutex;
 use service_kit::response_body;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -134,12 +134,18 @@ impl Forwarder {
 
         // hyper drops this future if the shop hangs up, but a gateway would finish the call.
         let permit = Arc::clone(&self.calls_in_flight).acquire_owned().await?;
-        let call = tokio::spawn(async move { (self.call(head, body).await, permit).0 });
+        let (_connected, hung_up) = oneshot::channel();
+        let call = tokio::spawn(async move { (self.call(head, body, hung_up).await, permit).0 });
         Ok(call.await?.context("the reply is lost")?.map(Body::from))
     }
 
     /// Lets the stub handle a request. Returns its reply, unless that is lost.
-    async fn call(&self, head: request::Parts, body: Bytes) -> Option<Response<Bytes>> {
+    async fn call(
+        &self,
+        head: request::Parts,
+        body: Bytes,
+        hung_up: oneshot::Receiver<()>,
+    ) -> Option<Response<Bytes>> {
         let ledger = Arc::clone(&self.ledger.lock());
         let Some(index) = ledger.add_call(&head, &body) else { return Some(self.reply(head, body).await) };
         if ledger.is_target(index) {
@@ -163,6 +169,7 @@ impl Forwarder {
             Delivery::Deliver => return Some(reply),
             Delivery::LoseTarget => ledger.pause(true).await,
             Delivery::LoseRepeat => {}
+            Delivery::HoldUntil(time) => return (!ledger.hold(index, time, hung_up).await).then_some(reply),
         }
         sleep(CLOSE_DELAY).await;
         ledger.connection_closed(index);

@@ -50,6 +50,8 @@ pub(super) enum Step {
     LateRetry,
     /// The first buyer returns with a new key.
     Return,
+    /// Asks for a seat that an order has released.
+    Resale,
 }
 
 /// What the user's script says about a response.
@@ -210,6 +212,13 @@ impl Move {
         let (status, _) = moves.iter().find(|(status, _)| *status == 301).or(moves.first())?;
         Some(Self { status: *status, url: one_line(&moves.last()?.1, 300) })
     }
+}
+
+/// Whether the shop has handled a request other than the purchase.
+pub(super) fn is_accepted(exchange: &Exchange) -> bool {
+    let obstacle =
+        obstacle(exchange.status, &text::target(exchange), &String::from_utf8_lossy(&exchange.body));
+    (200..400).contains(&exchange.status) && obstacle.is_none()
 }
 
 fn obstacle(status: u16, target: &str, body: &str) -> Option<Reason> {

@@ -7,7 +7,7 @@ use super::{Kind, Order, Reading, Readings, Step};
 
 /// The places of a sale that identify its ticket.
 struct Ids<'a> {
-    first_sales: HashMap<i64, &'a Reading>,
+    sales_by_buyer: HashMap<i64, Vec<&'a Reading>>,
     ids: Vec<&'a String>,
     /// The places whose change proves a second ticket.
     proofs: Vec<&'a String>,
@@ -25,9 +25,9 @@ pub(super) fn read(all: Readings) -> Readings {
     let late_ids_vary = ids.ids.iter().any(|place| varies(&late_retries, place));
 
     let kind_of = |reading: &Reading| {
-        let first = ids.first_sales.get(&reading.order.buyer);
+        let first = ids.original_of(reading);
         let is_late = reading.step == Step::LateRetry;
-        let differs = first.is_some_and(|first| ids.proofs.iter().any(|place| differ(first, reading, place)));
+        let differs = first.is_some_and(|first| ids.differ(first, reading));
         let is_settled = first.is_some() || last_kinds[&reading.order.buyer] == Kind::Refusal;
         match reading.kind {
             Kind::Refusal => Kind::Refusal,
@@ -51,9 +51,10 @@ pub(super) fn read(all: Readings) -> Readings {
 impl<'a> Ids<'a> {
     /// Each list of `unsold` has responses that sold nothing.
     fn find(sales: &'a Readings, unsold: &[&Readings]) -> Self {
-        let first_sales = HashMap::from_iter(sales.iter().rev().map(|sale| (sale.order.buyer, sale)));
+        let mut sales_by_buyer = HashMap::<_, Vec<_>>::new();
+        sales.iter().for_each(|sale| sales_by_buyer.entry(sale.order.buyer).or_default().push(sale));
         let places =
-            sales.first().filter(|_| first_sales.len() > 1).into_iter().flat_map(|it| it.words.keys());
+            sales.first().filter(|_| sales_by_buyer.len() > 1).into_iter().flat_map(|it| it.words.keys());
         let (mut proofs, others): (Vec<_>, Vec<_>) = places.partition(|place| sales.counts_down(place));
 
         // A cart's response may have its ids in other places.
@@ -63,12 +64,28 @@ impl<'a> Ids<'a> {
         // A value that also changes when nothing is sold, such as the id of a request, proves no second
         // ticket.
         proofs.extend(ids.iter().filter(|place| !unsold.iter().any(|readings| varies(readings, place))));
-        Self { first_sales, ids, proofs }
+        Self { sales_by_buyer, ids, proofs }
     }
 
-    /// Whether a later response has an id of its buyer's first sale.
+    /// Returns the earlier sale that a response may repeat, or else its buyer's first one.
+    fn original_of(&self, reading: &Reading) -> Option<&'a Reading> {
+        let own = self.sales_by_buyer.get(&reading.order.buyer)?;
+        own.iter()
+            .find(|sale| sale.index < reading.index && !self.differ(sale, reading))
+            .or(own.first())
+            .copied()
+    }
+
+    /// Whether two responses certainly show different tickets.
+    fn differ(&self, one: &Reading, other: &Reading) -> bool {
+        self.proofs
+            .iter()
+            .any(|place| one.words.get(*place).zip(other.words.get(*place)).is_some_and(|(a, b)| a != b))
+    }
+
+    /// Whether a later response has an id of its original.
     fn is_repeated_in(&self, reading: &Reading) -> bool {
-        let first = self.first_sales.get(&reading.order.buyer).filter(|first| first.index != reading.index);
+        let first = self.original_of(reading).filter(|first| first.index != reading.index);
         first.is_some_and(|first| {
             let has_same =
                 |place: &&String| first.words.get(*place).is_some_and(|id| id == reading.value_at(place));
@@ -103,8 +120,4 @@ fn is_echo(sales: &Readings, place: &str) -> bool {
 
 fn varies(readings: &Readings, place: &str) -> bool {
     readings.values_at(place).iter().filter(|value| !value.is_empty()).count() > 1
-}
-
-fn differ(one: &Reading, other: &Reading, place: &str) -> bool {
-    one.words.get(place).zip(other.words.get(place)).is_some_and(|(one, other)| one != other)
 }

@@ -22,11 +22,16 @@ pub(super) struct Record {
     pub(super) charges: Option<Result<ChargeCount, String>>,
     pub(super) calls: Vec<Call>,
     pub(super) first_payment: FirstPayment,
+    pub(super) has_unpaid_order: bool,
+    /// Whether a hold from the final burst may have expired before the last buyer came.
+    pub(super) has_outlasted_hold: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct TicketCount {
     pub(super) before: i64,
+    pub(super) after: i64,
+    /// Without what the cases have set aside, and with the seats of an unconfirmed order.
     pub(super) rise: i64,
     pub(super) before_burst: i64,
     pub(super) second_tickets: i64,
@@ -39,6 +44,8 @@ pub(super) struct ChargeCount {
     pub(super) rise: i64,
     /// The purchases of a correct shop.
     pub(super) expected: i64,
+    /// 1 if an order was left unconfirmed, and should have no charge.
+    pub(super) uncharged: i64,
     /// Whether a case has waited for the refund of an extra charge.
     pub(super) has_awaited_refunds: bool,
 }
@@ -98,8 +105,14 @@ impl<'a> Sale<'a> {
             mishap = Some(Doubt::StoppedResponding(one_line(&last.text, 140)));
             tickets.disagreement = None;
         }
+        let mut is_oversold = tickets.least > plan.seats || tickets.shared_seat.is_some();
+        if is_oversold
+            && record.has_outlasted_hold
+            && readings.any(|it| it.step == Step::LateBuyer && it.kind == Kind::Sale)
+        {
+            (is_oversold, mishap) = (false, Some(Doubt::HoldTooShort));
+        }
         let is_exact = mishap.is_none() && tickets.least == tickets.most;
-        let is_oversold = tickets.least > plan.seats || tickets.shared_seat.is_some();
         let has_succeeded =
             readings.any(|it| it.is_success() && !matches!(it.kind, Kind::Refusal | Kind::Retried));
 
@@ -136,6 +149,12 @@ impl<'a> Sale<'a> {
         }
     }
 
+    /// Whether the responses show when no seat is free. A queue may accept more orders than it has seats.
+    pub(super) fn says_sold_out(&self) -> bool {
+        self.readings.is_sold_out()
+            && self.readings.of_kind(&[Kind::Order]).seats_of_buyers() <= self.plan.seats
+    }
+
     pub(super) fn money(&self) -> Money {
         let unclear = |doubt: Option<&Doubt>| Money::Unclear(doubt.cloned().unwrap_or(Doubt::NoResponse));
         let count = match &self.record.charges {
@@ -146,8 +165,13 @@ impl<'a> Sale<'a> {
             }
             _ => return unclear(self.doubt.as_ref()),
         };
-        let (charges, least, most) =
-            (count.rise, self.tickets.purchases_least, self.tickets.purchases_most + self.held_seats);
+        // Only a script certainly pays in the confirmation. Another shop may charge late, but for each order.
+        let unpaid = if self.plan.script.confirm { count.uncharged } else { 0 };
+        let (charges, least, most) = (
+            count.rise,
+            self.tickets.purchases_least - count.uncharged,
+            self.tickets.purchases_most + self.held_seats - unpaid,
+        );
         // If the responses leave the purchases open, a correct shop's number is the lowest that sells all
         // seats.
         let purchases = if least == most { most } else { count.expected };

@@ -39,6 +39,16 @@ const shop = {
   // Recognises a sale by its response, after all redirects.
   // isSale(res) { return res.url.includes('/thank-you'); },
 
+  // Runs once for each order, and returns the requests that confirm it, as --confirm does. `sale` is the
+  // purchase's response. A request is 'METHOD URL [BODY]', or { method, url, body, headers }.
+  // confirm(buyer, sale) {
+  //   http.post(`http://127.0.0.1:4000/payments/${sale.json('payment')}/pay`); // the buyer pays at the stub
+  //   return [`POST /webhook {"order": "{sale.id}"}`, 'GET /thanks/{sale.id}'];
+  // },
+
+  // Returns the request that cancels an order, as --cancel does.
+  // cancel(buyer, sale) { return `POST /orders/${sale.json('id')}/cancel`; },
+
   // Returns the number of tickets in the shop's own records, as --count does.
   // countTickets() { return http.get('http://127.0.0.1:3000/tickets').json('sold'); },
 

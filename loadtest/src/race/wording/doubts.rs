@@ -181,6 +181,9 @@ pub(super) fn doubt(plan: &Plan, doubt: &Doubt) -> String {
                     "The shop may be issuing tickets without a charge. Check that the count includes their \
                      payments. If those take more than {wait} seconds, raise --count-wait."
                 ),
+                false if plan.hold.is_some() => {
+                    "One order was never confirmed. For an exact number, omit --hold-seconds."
+                }
                 false => "For an exact number, count the tickets, and buy one seat per purchase.",
             };
             &format!("The charge count rose by {charges}, for {purchases} with tickets. {advice}")
@@ -226,6 +229,23 @@ pub(super) fn doubt(plan: &Plan, doubt: &Doubt) -> String {
         Doubt::OverchargedElsewhere => {
             "No extra charge followed a lost reply at once, but a late retry may have caused one."
         }
+
+        Doubt::Rejected { request, text } => &format!(
+            "The shop rejected an order's first {request}:\n{text}\nCheck that request. If it needs a \
+             payment or a signature, use a script."
+        ),
+        Doubt::NoTicket { request, text } => &format!(
+            "The ticket count did not rise after {request}, which got:\n{text}\nThe shop may be losing \
+             tickets. Check the request and the count."
+        ),
+        Doubt::HoldTooShort => {
+            "A buyer got a seat after the final burst, whose holds may have expired by then. That may be an \
+             oversell. Make the shop's holds longer, and raise --hold-seconds."
+        }
+        Doubt::NotSoldOutAgain(text) => {
+            &format!("After a seat was released, a buyer got neither a ticket nor \"sold out\":\n{text}")
+        }
+        Doubt::OutOfBuyers => "The buyer numbers ran out before the shop was sold out again. Use more seats.",
 
         Doubt::MayKeepTickets => {
             "the reset check failed, so no round was run.\nYour shop returns a buyer's existing ticket, so a \

@@ -1,16 +1,18 @@
 //! Puts findings into words, for a terminal of 80 columns and for the reports.
 
 mod doubts;
+mod findings;
 mod table;
 
 use buyers::Verdict;
-use indexmap::IndexSet;
+use indexmap::{IndexMap, IndexSet};
 use ticketing_types::plural;
 
 use self::doubts::{doubt, when};
-use super::finding::{Cause, Fault, Finding, Name, Outcome, Proof, Reaction, Remark, Skip};
+pub(super) use self::findings::finding;
+use self::findings::{skip, total};
+use super::finding::{Fault, Finding, Name, Outcome, Remark, Skip};
 use super::plan::Plan;
-use super::responses::seats::SharedSeat;
 use super::rounds::{Progress, Summary};
 use crate::report::wrap::wrap;
 
@@ -27,6 +29,29 @@ pub(super) fn name(name: Name) -> &'static str {
         Name::Repeats => "repeats",
         Name::LateRetry => "a retry after the sell-out",
         Name::Carts => "carts",
+        Name::SecondClick => "a second click in flight",
+        Name::PaymentTimeout => "a payment timeout",
+        Name::Confirmation => "a repeated confirmation",
+        Name::Cancellation => "a repeated cancellation",
+        Name::Expiry => "an expired hold",
+        Name::LatePayment => "a late payment",
+        Name::Limit => "a buyer's limit",
+    }
+}
+
+/// Returns a name for the terminal's lists.
+fn short_name(case: Name) -> &'static str {
+    match case {
+        Name::LostReplies => "lost replies",
+        Name::SecondClick => "second clicks",
+        Name::PaymentTimeout => "timeouts",
+        Name::LateRetry => "late retries",
+        Name::Confirmation => "confirmations",
+        Name::Cancellation => "cancellations",
+        Name::Expiry => "expiry",
+        Name::LatePayment => "late payments",
+        Name::Limit => "limits",
+        _ => name(case),
     }
 }
 
@@ -77,12 +102,12 @@ fn verdict_lines(plan: &Plan, outcome: &Outcome) -> Vec<String> {
                 .flat_map(|case| finding(plan, &case.finding)),
         )
     };
-    let undecided = Vec::from_iter(names_of(Verdict::Unknown).map(|case| name(case.name)));
+    let undecided = Vec::from_iter(names_of(Verdict::Unknown).map(|case| short_name(case.name)));
     // Beside a failure, only the passes of the two basic cases are worth a line.
     let is_worth_a_line = |name| match name {
         Name::Overselling | Name::Repeats => true,
-        Name::Charges | Name::LostReplies => outcome.verdict() != Verdict::Fail,
-        Name::LateRetry | Name::Carts => false,
+        Name::SecondClick | Name::LateRetry | Name::Carts => false,
+        _ => outcome.verdict() != Verdict::Fail,
     };
     let lines = [
         lines_of(Verdict::Fail, &|_| true),
@@ -94,24 +119,29 @@ fn verdict_lines(plan: &Plan, outcome: &Outcome) -> Vec<String> {
     Vec::from_iter(IndexSet::<String>::from_iter(lines.concat()))
 }
 
+/// Lists the skipped cases, grouped by what they need.
 fn untested(plan: &Plan, outcome: &Outcome) -> Option<String> {
-    let skipped = Vec::from_iter(outcome.cases.iter().filter_map(|case| match case.finding {
-        Finding::Skipped(why) if why != Skip::NeedsRepeats => {
-            Some(format!("{} ({})", name(case.name), skip(plan, why)))
+    let mut groups = IndexMap::<_, Vec<_>>::new();
+    for case in &outcome.cases {
+        if let Finding::Skipped(why) = case.finding {
+            groups.entry(skip(plan, why)).or_default().push(short_name(case.name));
         }
-        _ => None,
-    }));
-    (outcome.verdict() == Verdict::Pass && !skipped.is_empty())
-        .then(|| format!("Not tested: {}.", skipped.join("; ")))
+    }
+    // Only the last request of a purchase is repeated.
+    if plan.script.prepare {
+        groups.entry(skip(plan, Skip::HasPrepare)).or_default().push("repeated steps");
+    }
+    let groups = Vec::from_iter(groups.iter().map(|(why, names)| format!("{} ({why})", names.join(", "))));
+    (outcome.verdict() == Verdict::Pass && !groups.is_empty())
+        .then(|| format!("Not tested: {}.", groups.join("; ")))
 }
 
 /// Says what to run next.
 fn advice(plan: &Plan, outcome: &Outcome) -> Vec<String> {
     let has_failed = |name| outcome.finding(name).verdict() == Verdict::Fail;
     let text = match (outcome.verdict(), plan.rounds) {
-        (Verdict::Pass, None) => "The last seat was contested once. A short race needs several runs.\n\
-            To repeat the test, including a burst with several seats free, add --rounds 10 and --reset URL \
-            or --reset-command 'COMMAND'."
+        (Verdict::Pass, None) => "The last seat was contested once. A short race needs several rounds: add \
+            --rounds 10 and --reset URL or --reset-command 'COMMAND'."
             .to_owned(),
         (Verdict::Pass, Some(rounds)) => {
             // Round 2 does not count: its burst competes for all remaining seats, not just the last.
@@ -126,146 +156,6 @@ fn advice(plan: &Plan, outcome: &Outcome) -> Vec<String> {
         _ => return Vec::new(),
     };
     vec![text]
-}
-
-/// Returns the verdict line, and those that explain it.
-pub(super) fn finding(plan: &Plan, finding: &Finding) -> Vec<String> {
-    match finding {
-        Finding::Fail(found) => vec![fault(plan, found), format!("How to fix it: {}", fix(plan, found))],
-        Finding::Unknown(doubts) => doubts.iter().map(|it| format!("Unknown: {}", doubt(plan, it))).collect(),
-        Finding::Pass(found) => vec![proof(plan, found)],
-        Finding::Skipped(why) => vec![format!("Not tested ({}).", skip(plan, *why))],
-    }
-}
-
-fn fault(plan: &Plan, fault: &Fault) -> String {
-    match fault {
-        Fault::Oversold { tickets, is_exact, shared_seat, .. } => {
-            let bound = when(!is_exact, "at least ");
-            format!("Oversold: your shop sold {bound}{}", total(plan, *tickets, shared_seat))
-        }
-        Fault::Overcharged { charges, purchases, cause: why } => {
-            let (kept, why, wait) =
-                (charges_for(*charges, *purchases), cause(why), plan.long_wait().as_secs());
-            format!(
-                "Overcharged: your shop kept {kept} that could have tickets.\n{why}\nIf refunds take more \
-                 than {wait} seconds, raise --count-wait."
-            )
-        }
-        Fault::SecondTicket { shows_one_id } => {
-            let hint = "\nIts responses show only one. If you counted payments, use --charges.";
-            format!("Not idempotent: a repeated purchase gets a second ticket.{}", when(*shows_one_id, hint))
-        }
-        Fault::TicketDenied => "Ticket denied: a buyer with a ticket retried after the last sale, and \
-            got \"sold out\". Look up the idempotency key before you reject a purchase."
-            .to_owned(),
-    }
-}
-
-/// Returns the section of the manual that repairs a fault.
-fn fix(plan: &Plan, fault: &Fault) -> &'static str {
-    match fault {
-        Fault::Oversold { by_carts: true, .. } => "docs/sql-shop.md#2-reserve-the-seats",
-        Fault::Overcharged { cause: Cause::LostReply { .. }, .. } => "docs/sql-shop.md#3-pay",
-        Fault::Overcharged { .. } => "docs/sql-shop.md#buy-and-retry",
-        // The short recipe has neither carts nor payments.
-        Fault::SecondTicket { .. } | Fault::TicketDenied if plan.has_carts || plan.charges.is_some() => {
-            "docs/sql-shop.md#1-save-the-purchase"
-        }
-        _ => "docs/strategies.md#you-may-need-no-lock",
-    }
-}
-
-fn cause(cause: &Cause) -> String {
-    match cause {
-        Cause::Unexplained => {
-            "Buyers were charged twice, or charged without a ticket. The count must omit refunded payments, \
-             and have one per purchase, not per seat."
-                .to_owned()
-        }
-        Cause::Repeat => {
-            "That was right after the repeated purchases. The total at the end was correct, so a later buyer \
-             may not have been charged."
-                .to_owned()
-        }
-        Cause::LostReply { call, reaction } => {
-            let reaction = match reaction {
-                Reaction::GaveUp => {
-                    "gave up: it took a lost reply for a failed payment, but the card was charged"
-                }
-                Reaction::AnotherKey => "retried with another Idempotency-Key header",
-                Reaction::NoKey => {
-                    "retried without an Idempotency-Key header. If its key is in the body, check that your \
-                     stub honours it"
-                }
-                Reaction::AnotherCall => "then paid with another call",
-            };
-            format!("The reply to {call} was lost, and the shop {reaction}.")
-        }
-    }
-}
-
-fn proof(plan: &Plan, proof: &Proof) -> String {
-    match proof {
-        Proof::NoOversell { tickets, is_exact } => {
-            format!(
-                "No oversell: your shop sold {}{}",
-                if *is_exact { "" } else { "at most " },
-                total(plan, *tickets, &None)
-            )
-        }
-        Proof::LostReplies { calls, has_persisted, has_not_retried, is_from_round_1 } => {
-            let mut text = match is_from_round_1 {
-                true => {
-                    format!("Lost payment replies caused no extra charge in round 1 ({}).", calls.join(", "))
-                }
-                false => format!("A lost payment reply causes no extra charge ({}).", calls.join(", ")),
-            };
-            let limits = [
-                (
-                    *has_persisted,
-                    "\nThe shop retried until it got a reply, so a call that keeps failing was not tested.",
-                ),
-                (
-                    *has_not_retried,
-                    "\nThe shop confirmed a ticket without a reply to the lost call, so a later retry was \
-                     not tested. To wait longer for one, raise --count-wait.",
-                ),
-                (!has_not_retried, "\nA further retry after the run was not tested."),
-                (
-                    plan.replays_keys,
-                    "\n--replay-keys was on, so this holds only for a gateway that honours idempotency keys.",
-                ),
-            ];
-            text.extend(limits.iter().filter(|(applies, _)| *applies).map(|(_, limit)| *limit));
-            text
-        }
-        Proof::ChargedOnce { charges } => {
-            format!("No extra charge: your shop kept {}.", charges_for(*charges, *charges))
-        }
-        Proof::NoSecondTicket { may_charge_twice: true } => {
-            "A repeated purchase gets no second ticket.".to_owned()
-        }
-        Proof::NoSecondTicket { may_charge_twice: false } => "A repeated purchase counts once.".to_owned(),
-        Proof::TicketAfterSellOut => "A retry after the sell-out gets its ticket.".to_owned(),
-    }
-}
-
-fn skip(plan: &Plan, skip: Skip) -> &'static str {
-    match skip {
-        Skip::NoProxy => "--payment-proxy",
-        Skip::NoChargeCount => "--charges",
-        Skip::NoRepeats if plan.seats == 1 => "2 seats or more",
-        Skip::NoRepeats => "--twice",
-        Skip::NeedsRepeats => "needs repeats",
-        Skip::HasPrepare => "the script has prepare()",
-        Skip::NoRepeatedTicket => "no repeat showed its ticket",
-        Skip::NoCarts if plan.has_named_seats => "{quantity} in place of {seat}",
-        Skip::NoCarts => "{quantity}",
-        Skip::CartRejected => "the shop rejected one",
-        Skip::NoCartSold => "none was sold",
-        Skip::OtherRound => "not in this round",
-    }
 }
 
 fn describes_round(remark: &Remark) -> bool {
@@ -299,8 +189,9 @@ fn remark(remark: &Remark) -> String {
                 ),
             }
         }
-        Remark::TicketCount { before, after } => {
-            &format!("Ticket count: {before} before the run, and {after} after it.")
+        Remark::TicketCount { before, after, has_unpaid_order } => {
+            let unpaid = when(*has_unpaid_order, " One order was not confirmed.");
+            &format!("Ticket count: {before} before the run, and {after} after it.{unpaid}")
         }
         Remark::BuyersCameLate => "Warning: some buyers were too slow to join the final burst.",
         Remark::AllRejected => "Warning: the shop rejected every buyer in the final burst.",
@@ -343,12 +234,54 @@ fn remark(remark: &Remark) -> String {
     text.to_owned()
 }
 
-fn total(plan: &Plan, tickets: i64, shared: &Option<SharedSeat>) -> String {
-    let shared =
-        shared.as_ref().map_or_default(|it| format!(" Seat {} was sold {} times.", it.seat, it.buyers));
-    format!("{} for {}.{shared}", plural(tickets, "ticket"), plural(plan.seats, "seat"))
-}
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
 
-fn charges_for(charges: i64, purchases: i64) -> String {
-    format!("{} for {}", plural(charges, "charge"), plural(purchases, "purchase"))
+    use super::*;
+    use crate::cli::{Args, Command};
+    use crate::race::cases;
+    use crate::race::finding::{CaseResult, Proof};
+    use crate::race::plan::{RoundKind, ScriptSteps};
+    use crate::race::template::Template;
+
+    #[test]
+    fn a_pass_lists_each_skipped_case_in_at_most_four_lines() {
+        let flags = [
+            "--data={seat}",
+            "--twice=0",
+            "--queued",
+            "--confirm=GET /",
+            "--cancel=GET /",
+            "--hold-seconds=1",
+            "--max-per-buyer=1",
+            "--count=localhost:1",
+        ];
+        // Each bit of the mask selects a flag, and the last one a script with `prepare`.
+        for (mask, seats) in
+            (0..2 << flags.len()).flat_map(|mask| [(mask, "--seats=1"), (mask, "--seats=30")])
+        {
+            let selected =
+                flags.iter().enumerate().filter(|(bit, _)| mask >> bit & 1 == 1).map(|(_, flag)| *flag);
+            let words =
+                Vec::from_iter(["loadtest", "race", "localhost:1", seats].into_iter().chain(selected));
+            let Command::Race(args) = testkit::parse_flags::<Args>(words.clone()).command else {
+                panic!("{words:?}")
+            };
+            let mut steps = ScriptSteps::default();
+            steps.prepare = mask >> flags.len() == 1;
+            let plan = Plan::new(&args, Template::from_args(&args).unwrap(), steps, None).unwrap();
+            let cases = cases::table_for(&plan, RoundKind::First, true).map(|row| {
+                let finding = row.skip.map_or(Finding::Pass(Proof::SecondClick), Finding::Skipped);
+                CaseResult { name: row.name, finding, time: Duration::ZERO }
+            });
+            let mut outcome = Outcome { cases: cases.to_vec(), ..Outcome::default() };
+            outcome.sort();
+
+            let text = untested(&plan, &outcome).unwrap();
+            assert!(wrap(&text, 0).lines().count() <= 4, "{words:?}: {text}");
+            let mut skipped = cases.iter().filter(|case| matches!(case.finding, Finding::Skipped(_)));
+            assert!(skipped.all(|case| text.contains(short_name(case.name))), "{words:?}: {text}");
+        }
+    }
 }

@@ -107,8 +107,8 @@ async fn a_generated_shop_with_carts_and_charges_gets_a_true_verdict() {
 
 #[tokio::test]
 async fn the_wrong_repair_and_a_second_charge_each_fail_a_shop_that_would_pass() {
-    let untested =
-        "Not tested: lost payment replies (--payment-proxy); charges (--charges); carts ({quantity}).";
+    let untested = "Not tested: lost replies, timeouts (--payment-proxy); charges (--charges); carts \
+        ({quantity});";
     let cart_fix = "Oversold: your shop sold 11 tickets for 10 seats. \
                     How to fix it: docs/sql-shop.md#2-reserve-the-seats";
     let faulty = Spec { stock: Stock::WrongRepair, money: Money::ChargesRepeats, ..RIGHT };
@@ -149,7 +149,8 @@ async fn a_cart_is_evidence_only_as_far_as_the_responses_and_the_count_show_its_
             CARTS,
             "",
             exit::OK,
-            "purchase counts once. Not tested: lost payment replies (--payment-proxy); charges (--charges).",
+            "Not tested: lost replies, timeouts (--payment-proxy); charges (--charges); \
+             confirmations",
         ),
         (with_stock(Stock::WrongRepairAfterCheck), CARTS, COUNT, exit::VIOLATION, "11 tickets for 10 seats"),
         (with_stock(Stock::OptimisticWrongRepair), CARTS, COUNT, exit::VIOLATION, "11 tickets for 10 seats"),
@@ -207,7 +208,7 @@ async fn a_charges_command_that_fails_is_an_error_before_the_run_and_unknown_aft
     let cases = [
         ("echo secret; exit 2", exit::ERROR, "--charges-command: the command failed"),
         ("[ ! -e called ] && touch called && echo 0", exit::UNKNOWN, "The charges could not be counted"),
-        ("echo >>calls; [ $(wc -l <calls) -gt 2 ] && echo 10 || echo 0", exit::OK, "10 charges"),
+        ("echo >>calls; [ $(wc -l <calls) -gt 4 ] && echo 10 || echo 0", exit::OK, "10 charges"),
     ];
     for_each_concurrent(cases, async |(shell_command, expected_status, message)| {
         let (shop, folder) = (Shop::start(RIGHT).await, tempfile::tempdir().unwrap());

@@ -20,7 +20,7 @@ async fn check_racy_and_safe(racy: Plan, safe: Write, flags: &[&str]) {
         );
     };
 
-    let pass_message = "The last seat was contested once. A short race needs several runs";
+    let pass_message = "The last seat was contested once. A short race needs several rounds";
     tokio::join!(
         check(racy, exit::VIOLATION, "Oversold"),
         check(Plan { write: safe, ..racy }, exit::OK, pass_message)

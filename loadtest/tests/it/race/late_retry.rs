@@ -42,7 +42,7 @@ async fn after_a_scripts_prepare_the_retry_is_another_request_and_not_tested() {
         loadtest(&format!("race {} --script own-shop.js", shop.flags()), folder.path()).await;
 
     assert_eq!(status, Some(exit::OK), "{output}");
-    assert!(has_phrase(&output, "a retry after the sell-out (the script has prepare())"), "{output}");
+    assert!(has_phrase(&output, "late retries, repeated steps (prepare)"), "{output}");
 }
 
 #[tokio::test]

@@ -28,7 +28,11 @@ async fn race(spec: Spec, flags: &str) -> (i32, String) {
         spec.flow,
         Flow::CaptureAfterResponse | Flow::CaptureBesideResponse | Flow::ChargeAfterResponse
     );
-    let wait = if is_late || !spec.backoff.is_zero() { "" } else { " --count-wait 0" };
+    let wait = if is_late || !spec.backoff.is_zero() || spec.flow == Flow::ChargeWithTimeout {
+        ""
+    } else {
+        " --count-wait 0"
+    };
     let flags = flags.replace("SHOP", &shop.origin);
     let args = format!("race {} {}{wait}{flags}", shop.flags(), shop.proxy_flag());
     let (status, output) = loadtest(&args, "/".as_ref()).await;
@@ -44,11 +48,14 @@ async fn race(spec: Spec, flags: &str) -> (i32, String) {
             ANOTHER_KEY,
             matches!(
                 spec.handling,
-                Handling::FreshKey | Handling::LeaksSeat | Handling::ConfirmsAndPaysAgain
+                Handling::FreshKey
+                    | Handling::LeaksSeat
+                    | Handling::ConfirmsAndPaysAgain
+                    | Handling::FreshKeyAfterTimeout
             ),
         ),
         (NO_KEY, spec.handling == Handling::NoKey),
-        (GAVE_UP, matches!(spec.handling, Handling::GivesUp(_))),
+        (GAVE_UP, matches!(spec.handling, Handling::GivesUp(_) | Handling::GivesUpAfterTimeout)),
         (STUB_IGNORES_KEYS, matches!(spec.stub, Stub::IgnoresKeys | Stub::Constant | Stub::RejectsRepeats)),
         (RATE_LIMIT, false),
         ("Oversold:", false),
@@ -149,11 +156,42 @@ async fn a_stub_neither_hides_a_fresh_key_nor_gets_a_correct_shop_blamed() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
+async fn a_shop_that_handles_a_closed_connection_can_still_mishandle_a_timeout() {
+    let impatient =
+        |handling, library_retries| Spec { flow: Flow::ChargeWithTimeout, library_retries, ..with(handling) };
+    let patient = Spec { backoff: Duration::from_secs(1), ..RIGHT };
+    assert_cases(&[
+        (
+            impatient(Handling::Resumes, 2),
+            "",
+            exit::OK,
+            "A timeout causes no extra charge (POST /v1/charges)",
+        ),
+        (impatient(Handling::Voids, 0), COUNT, exit::OK, "A timeout causes no extra charge"),
+        (
+            impatient(Handling::FreshKeyAfterTimeout, 2),
+            "",
+            exit::VIOLATION,
+            &format!("timed out, and the shop {ANOTHER_KEY}"),
+        ),
+        (
+            impatient(Handling::GivesUpAfterTimeout, 0),
+            COUNT,
+            exit::VIOLATION,
+            "timed out, and the shop gave up",
+        ),
+        (patient, "", exit::OK, "timeouts (a payment timeout under 5 × --count-wait)"),
+    ])
+    .await;
+}
+
+#[tokio::test]
 async fn without_the_proxy_a_fresh_key_passes_and_the_output_names_that_gap() {
     let shop = Shop::start(Spec { flow: Flow::Direct, ..with(Handling::FreshKey) }).await;
     let (status, output) = loadtest(&format!("race {} --count-wait 0", shop.flags()), "/".as_ref()).await;
     assert_eq!(status, Some(exit::OK), "{output}");
-    assert!(output.contains("\nNot tested: lost payment replies (--payment-proxy)"), "{output}");
+    assert!(output.contains("\nNot tested: lost replies, timeouts (--payment-proxy)"), "{output}");
 }
 
 #[tokio::test]

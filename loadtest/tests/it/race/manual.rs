@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::cart_shop::{self, Money, RIGHT, Spec, Stock};
+use super::order_shop::{self, Fault};
 use super::payment_shop::{self, Handling};
 use crate::{exit, for_each_concurrent, has_phrase, run};
 
@@ -23,7 +24,8 @@ async fn run_script(commands: &str, ports: [&str; 3], folder: &Path) -> (Option<
         script = script.replace(documented, &format!("${}", index + 1));
     }
     // The ports are positional parameters, which single quotes would hide.
-    let script = script.replace("'http", "\"http").replace("#kept'", "#kept\"");
+    let script =
+        script.replace("'http", "\"http").replace("#kept'", "#kept\"").replace("#tickets'", "#tickets\"");
     let mut shell = testkit::command("sh");
     shell.args(["-ec", &script, env!("CARGO_BIN_EXE_loadtest")]).args(ports).current_dir(folder);
     run(&mut shell).await
@@ -40,8 +42,8 @@ async fn the_examples_of_charges_and_carts_print_what_the_manual_shows() {
         ("Count the charges", Spec { money: Money::ChargesRepeats, ..RIGHT }),
         ("Buy several seats", Spec { stock: Stock::WrongRepair, ..RIGHT }),
     ];
-    // The third one is the next test's.
-    assert_eq!(PAGE.matches("by=loadtest/tests/it/race/manual.rs").count(), cases.len() + 1);
+    // The other two are the next tests'.
+    assert_eq!(PAGE.matches("by=loadtest/tests/it/race/manual.rs").count(), cases.len() + 2);
 
     for_each_concurrent(cases, async |(heading, spec)| {
         let (commands, expected) = example(heading);
@@ -79,4 +81,15 @@ async fn the_example_with_the_proxy_finds_a_fresh_key_and_the_ci_job_passes_a_co
     let (status, output) = run_against(Handling::Resumes, &job).await;
     assert_eq!(status, Some(exit::OK), "{output}");
     assert!(folder.path().join("race.xml").exists() && folder.path().join("race.json").exists());
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn the_example_with_a_webhook_finds_a_race_between_cancellations() {
+    let spec = order_shop::Spec { seats: 30, fault: Some(Fault::CancellationRace), ..order_shop::RIGHT };
+    let shop = order_shop::Shop::start(spec).await;
+    let (commands, expected) = example("Confirm, cancel and expire");
+    let (status, output) = run_script(commands, [port_of(&shop.origin); 3], "/".as_ref()).await;
+    assert_eq!(status, Some(exit::VIOLATION), "{output}");
+    assert!(output.contains(expected), "{output}");
 }

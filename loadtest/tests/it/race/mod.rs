@@ -1,8 +1,9 @@
 //! `loadtest race` tests a user's own shop for overselling and duplicate tickets. These tests check its
-//! verdicts and flags against mock shops, mostly those in [`shop`], [`cart_shop`], [`payment_shop`] and
-//! [`worker_shop`].
+//! verdicts and flags against mock shops, mostly those in [`shop`], [`cart_shop`], [`order_shop`],
+//! [`payment_shop`] and [`worker_shop`].
 
 mod advice;
+mod after_purchase;
 mod cart_shop;
 mod carts_and_charges;
 mod classification;
@@ -17,6 +18,7 @@ mod memory;
 mod named_seats;
 mod observations;
 mod old_script;
+mod order_shop;
 mod our_shop;
 mod pass_criteria;
 mod payment_proxy;

@@ -8,7 +8,8 @@ use crate::{command, exit, has_phrase, run};
 /// Prints the authorizations in the gateway's ledger. Each reserves money on a card.
 const COUNT_CHARGES: &str = r#"
 import sqlite3
-print(*sqlite3.connect("gateway.db").execute("select count(*) from entry where kind = 'authorize'").fetchone())"#;
+print(*sqlite3.connect("gateway.db").execute("select count(*) from entry where kind = \
+    'authorize'").fetchone())"#;
 
 #[tokio::test]
 #[ignore = "slow"]
@@ -42,6 +43,33 @@ async fn our_shop_is_overcharged_with_fresh_payment_keys_and_passes_with_stable_
         let (status, output) = run(command(&args, folder).args(["--charges-command", &count_command])).await;
 
         assert_eq!(status, Some(expected_status), "{output}");
+        assert!(has_phrase(&output, message), "{output}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn our_shop_releases_a_cancelled_seat_once_and_keeps_a_buyers_limit() {
+    let shop = MultiProcessShop::start_with(None, |_, _, locks| format!("--lock-urls {}", locks[0])).await;
+    let url = &shop.box_office_url;
+    let price = json!({ "amount_minor": 4900, "currency": "EUR" });
+    let event = json!({
+        "id": "gala", "name": "Gala", "capacity": 20, "price": price,
+        "resell_cancelled": true, "max_per_buyer": 2,
+    });
+    let request = testkit::http_client().post(format!("{url}/v1/events")).json(&event);
+    request.send().await.unwrap().error_for_status().unwrap();
+
+    let body =
+        json!({ "buyer": "{buyer}", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 1 }] });
+    let args = format!(
+        "race {url}/v1/purchases --seats 20 -d {body} --count {url}/v1/audit/gala#sold --max-per-buyer 2"
+    );
+    let mut command = command(&args, shop.folder.path());
+    let (status, output) = run(command.args(["--cancel", "POST /v1/purchases/{sale.id}/cancel"])).await;
+
+    assert_eq!(status, Some(exit::OK), "{output}");
+    for message in ["A repeated cancellation frees its seat once", "got 2 tickets, for a limit of 2"] {
         assert!(has_phrase(&output, message), "{output}");
     }
 }

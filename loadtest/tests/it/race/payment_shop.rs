@@ -1,7 +1,7 @@
 //! A mock shop that pays at a mock payment stub over HTTP. Its stock is always correct, and its faults show
 //! only when a reply is lost. The records of both are the ground truth.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -22,6 +22,8 @@ pub(super) enum Flow {
     ChargeAtPayPal,
     /// It hangs up on the first attempt of each call, once the stub has it.
     ChargeImpatiently,
+    /// It hangs up on a call after a second.
+    ChargeWithTimeout,
     /// It first creates a customer, without a key. Repeating that call is harmless.
     CustomerAndCharge,
     /// Only the first purchase requests an access token.
@@ -56,6 +58,10 @@ pub(super) enum Handling {
     ConfirmsAndPaysAgain,
     /// Like `Resumes`, but each attempt has a new key.
     FreshKey,
+    /// Like `Resumes`, but after a timeout it takes a new key.
+    FreshKeyAfterTimeout,
+    /// Like `Resumes`, but after a timeout it frees the seat, and responds with 402.
+    GivesUpAfterTimeout,
     /// Like `Resumes`, but it sends no key.
     NoKey,
     /// Like `FreshKey`, but it also forgets the purchase, so the retry takes another seat.
@@ -112,6 +118,8 @@ pub(super) struct Shop {
     spec: Spec,
     client: reqwest::Client,
     attempts: AtomicUsize,
+    /// The orders whose last attempt has timed out.
+    timed_out: Mutex<HashSet<usize>>,
     /// Tells an impatient shop that the stub has its call.
     call_arrived: tokio::sync::Notify,
 }
@@ -162,6 +170,7 @@ impl Shop {
                 .build()
                 .unwrap(),
             attempts: AtomicUsize::new(0),
+            timed_out: Mutex::default(),
             call_arrived: tokio::sync::Notify::new(),
         });
         let read = |text: fn(&Records) -> String| {
@@ -214,16 +223,28 @@ impl Shop {
                     _ = request.header("x-slow", "1").send() => {}
                     () = self.call_arrived.notified() => {}
                 }
-            } else if let Ok(reply) = request.send().await {
-                return Some((reply.status().as_u16(), reply.text().await.unwrap()));
+                continue;
+            }
+            let seconds = if self.spec.flow == Flow::ChargeWithTimeout { 1 } else { 600 };
+            match request.timeout(Duration::from_secs(seconds)).send().await {
+                Ok(reply) => return Some((reply.status().as_u16(), reply.text().await.unwrap())),
+                Err(error) if error.is_timeout() && attempt == self.spec.library_retries => {
+                    _ = self.timed_out.lock().unwrap().insert(order)
+                }
+                Err(_) => {}
             }
         }
         None
     }
 
+    fn has_timed_out(&self, order: usize) -> bool {
+        self.timed_out.lock().unwrap().contains(&order)
+    }
+
     fn key(&self, step: &str, order: usize) -> Option<String> {
         match self.spec.handling {
             Handling::NoKey => None,
+            Handling::FreshKeyAfterTimeout if self.has_timed_out(order) => Some(format!("again-{order}")),
             Handling::FreshKey | Handling::LeaksSeat => Some(self.attempts.fetch_add(1, Relaxed).to_string()),
             _ => Some(format!("{step}-{order}")),
         }
@@ -286,6 +307,8 @@ impl Shop {
         let final_status = match (self.pay(order.id).await, self.spec.handling) {
             (Some(true), _) => 201,
             (Some(false), _) => 402,
+            (None, Handling::GivesUpAfterTimeout) if self.has_timed_out(order.id) => 402,
+            (None, Handling::FreshKeyAfterTimeout | Handling::GivesUpAfterTimeout) => return 503,
             (None, Handling::Resumes | Handling::FreshKey | Handling::NoKey) => return 503,
             (None, Handling::LeaksSeat) => {
                 self.records.lock().unwrap().orders.remove(key);

@@ -43,10 +43,10 @@ async fn read_reports(folder: &Path) -> Value {
     result
 }
 
-/// Returns the verdicts in the order of [`CASES`].
+/// Returns the verdicts of the basic cases, in the order of [`CASES`].
 fn verdicts(result: &Value) -> String {
     let checks = result["checks"].as_array().unwrap();
-    assert_eq!(checks.len(), CASES.len());
+    assert_eq!(checks.len(), 13);
     let verdict = |name| checks.iter().find(|check| check["rule"] == name).unwrap()["verdict"].as_str();
     CASES.map(|name| verdict(name).unwrap()).join(" ")
 }

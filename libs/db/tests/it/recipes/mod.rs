@@ -3,9 +3,10 @@
 //!
 //! `pages.rs` extracts the SQL, and `interleavings.rs` enumerates the interleavings. `shop.rs` is the
 //! manual's shop as a reader would write it, and `scenarios.rs` has its scenarios and invariants. `money.rs`
-//! tests the shop against faults of the payment gateway in `gateway.rs`. `snippet.rs` verifies the SQL on the
-//! other pages.
+//! tests the shop against faults of the payment gateway in `gateway.rs`. `checkout.rs` tests the page on
+//! holds, and `snippet.rs` the SQL on the other pages.
 
+mod checkout;
 mod gateway;
 mod interleavings;
 mod money;
@@ -89,29 +90,36 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
     // Columns: block, rule, replacement, scenario, techniques, expected error.
     #[rustfmt::skip]
     let mutations = [
-        ("tables", "purchase,\n  primary key (event_id, seat),", "purchase,", "a careless sale", plain, "oversold"),
-        ("tables", ", foreign key (event_id, seat) references seat\n);\ncreate index", "); create index", "a careless sale", plain, "oversold"),
+        ("tables", "purchase,\n  primary key (event_id, seat),", "purchase,", "a careless \
+            sale", plain, "oversold"),
+        ("tables", ", foreign key (event_id, seat) references seat\n);\ncreate index", "); create index", "a \
+            careless sale", plain, "oversold"),
         ("tables", " check (available >= 0)", "", "an update without its condition", plain, "negative"),
         ("tables", "unique (buyer, purchase_key)", "check (true)", "a double click", plain, "two purchases"),
-        ("tables", "purchase_key text not null", "purchase_key text", "a purchase without a key", plain, "two purchases"),
+        ("tables", "purchase_key text not null", "purchase_key text", "a purchase without a \
+            key", plain, "two purchases"),
         ("save", "cart = $cart", "true", "one key for two carts", plain, "another cart"),
         ("take", relative, absolute, "two seats", plain, "counter"),
         ("take", " and $quantity between 1 and available", "", "the last seat", plain, "check constraint"),
-        ("take", "$quantity between 1 and available", "available >= $quantity", "a cart of nothing", plain, "has the tickets"),
+        ("take", "$quantity between 1 and available", "available >= $quantity", "a cart of \
+            nothing", plain, "has the tickets"),
         ("take", " and status = 'new'", "", "a double click", plain, "has the tickets"),
         ("take", lock_order, "", "opposite carts", plain, "deadlock"),
         ("take", version, "", "two seats", [Plain, Version], "outdated"),
         ("take", free_seats, counted_seat, "a seat in the middle comes back", plain, "no response"),
         ("take", "seat = $seat", "false", "two seats", plain, "free seats"),
         ("refuse", "'refused'", "'new'", "the last seat", plain, "ends with"),
-        ("refuse", " and status = 'new'", "", "a double click for a seat that comes back", plain, "has the tickets"),
-        ("pay", " and status = 'reserved';", ";", "a late copy of a cancelled purchase", plain, "has the tickets"),
+        ("refuse", " and status = 'new'", "", "a double click for a seat that comes back", plain, "has the \
+            tickets"),
+        ("pay", " and status = 'reserved';", ";", "a late copy of a cancelled purchase", plain, "has the \
+            tickets"),
         ("invalid", " and status = 'reserved'", "", "an unknown card, twice", plain, "counter"),
         ("cancel", " and status = 'paid'", "", "two cancellations", plain, "counter"),
         ("cancel", relative, absolute, "a cancellation beside a purchase", plain, "counter"),
         ("cancel", lock_order, "", "a cancellation beside a purchase", plain, "deadlock"),
         ("cancel", version, "", "a cancellation beside a purchase", [Plain, Version], "outdated"),
-        ("cancel", "seat from ticket where", "seat from ticket where false and", "two cancellations", plain, "free seats"),
+        ("cancel", "seat from ticket where", "seat from ticket where false and", "two \
+            cancellations", plain, "free seats"),
         ("row", " for update", "", "two seats", [Plain, RowLock], "outdated"),
         ("serializable", "serializable", "read committed", "two seats", [Plain, Serializable], "outdated"),
         ("version-write", relative, absolute, "two seats", [WithoutVersion, Version], "counter"),
@@ -204,7 +212,8 @@ async fn the_money_is_wrong_without_any_one_of_its_rules() {
         ("webhook", " and status = 'declined'", "", "a late webhook of the charge", "not due"),
         ("webhook", ", 'refunded'", "", "a refund fails later", "1 kept"),
         ("webhook", "'cancelled', ", "", "a refund fails before it is saved", "1 kept"),
-        ("webhook", " and status in ('cancelled', 'refunded')", "", "a webhook comes twice", "1 returned by hand"),
+        ("webhook", " and status in ('cancelled', 'refunded')", "", "a webhook comes twice", "1 returned by \
+            hand"),
         ("list", "status = 'manual_refund' or ", "", "a refund fails later", "1 kept"),
         ("list", "'reserved', ", "", "a charge that fails for good", "is reserved"),
         ("list", ", 'cancelled'", "", "a refused refund", "1 kept"),

@@ -4,11 +4,14 @@ import http from 'k6/http';
 /**
  * @import { CookieJar, Params, RequestBody, Response } from 'k6/http'
  * @typedef {{method: string, url: string, body: RequestBody, headers: Record<string, string>}} Purchase
+ * @typedef {string | {method: string, url: string, body?: string, headers?: Record<string, string>}} FollowUp
  * @typedef {{number: number, seat: number, quantity: number, key: string, url: string, origin: string}} Order
  * @typedef {{
  *   reset?(): void,
  *   prepare?(buyer: ReturnType<typeof buyerOf>, purchase: Purchase): Response | void,
  *   isSale?(res: Response): boolean,
+ *   confirm?(buyer: ReturnType<typeof buyerOf>, sale: Response): FollowUp | FollowUp[],
+ *   cancel?(buyer: ReturnType<typeof buyerOf>, sale: Response): FollowUp | FollowUp[],
  *   countTickets?(): unknown,
  *   countCharges?(): unknown,
  *   hasNamedSeats?: boolean,
@@ -30,6 +33,9 @@ export function show(res, most = 140) {
 
 /** Hands the shop's steps to `loadtest race`. @param {Shop} shop */
 export function race(shop) {
+  /** @type {(step: 'confirm' | 'cancel') => (order: Order, jar: CookieJar, sale: Response) => FollowUp[]} */
+  const followUp = (step) => (order, jar, sale) => [shop[step]?.(buyerOf(order, jar), sale) ?? []].flat();
+
   program.__steps = {
     list: () => Object.fromEntries(Object.entries(shop).map(([name, step]) => [name, Boolean(step)])),
     reset: () => void shop.reset?.(),
@@ -37,6 +43,8 @@ export function race(shop) {
     countTickets: () => String(shop.countTickets?.()),
     countCharges: () => String(shop.countCharges?.()),
     takeRedirects: () => redirects.splice(0),
+    confirm: followUp('confirm'),
+    cancel: followUp('cancel'),
 
     /** @param {Order} order @param {CookieJar} jar @param {Purchase} purchase */
     prepare(order, jar, purchase) {
