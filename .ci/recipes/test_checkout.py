@@ -171,10 +171,11 @@ CASES = {
         ["Fulfilled twice"],
     ),
     "cancels again": ([COUNTER, ("cancel", " and status = 'paid'", "")], 1, ["Released twice: Cancelling"]),
+    # A cancellation runs this statement too.
     "expires again": (
         [COUNTER, ("expire", " and status = 'reserved'", "")],
         1,
-        ["Released twice: An expired"],
+        ["Released twice: An expired", "Released twice: Cancelling"],
     ),
     "fulfils late": ([("fulfil", "then 'cancelled'", "then 'paid'")], 1, ["Ticket without a seat"]),
     "counts first": (["counts first"], 1, ["Over the limit"]),
@@ -216,4 +217,4 @@ def test_the_checkout_passes_only_with_each_of_its_protections(db, tmp_path, cha
 
     output = " ".join(ran.stdout.split())
     assert ran.returncode == status and all(line in output for line in lines), ran.stdout + ran.stderr
-    assert output.count("How to fix it") == status, ran.stdout
+    assert output.count("How to fix it") == status * len(lines), ran.stdout

@@ -77,6 +77,7 @@ pub(super) enum Cause {
     Unexplained,
     Repeat,
     SecondClick,
+    Confirmation,
     LostReply { call: String, reaction: Reaction, is_timeout: bool },
 }
 
@@ -91,47 +92,26 @@ pub(super) enum Reaction {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Proof {
-    NoOversell {
-        tickets: i64,
-        is_exact: bool,
-    },
-    LostReplies {
-        calls: Vec<String>,
-        has_persisted: bool,
-        has_not_retried: bool,
-        is_from_round_1: bool,
-    },
-    ChargedOnce {
-        charges: i64,
-    },
-    NoSecondTicket {
-        may_charge_twice: bool,
-    },
+    NoOversell { tickets: i64, is_exact: bool },
+    LostReplies { calls: Vec<String>, has_persisted: bool, has_not_retried: bool, is_from_round_1: bool },
+    ChargedOnce { charges: i64 },
+    NoSecondTicket { may_charge_twice: bool },
     TicketAfterSellOut,
     SecondClick,
-    PaymentTimeout {
-        call: String,
-        has_persisted: bool,
-    },
-    /// Each request has its status if the shop has never accepted it.
-    ConfirmedOnce {
-        requests: Vec<(String, Option<u16>)>,
-        was_counted_earlier: bool,
-    },
-    CancelledOnce {
-        requests: Vec<String>,
-        freed: i64,
-    },
-    ExpiredOnce {
-        freed: i64,
-    },
-    NoLateTicket {
-        was_paid_before: bool,
-    },
-    WithinLimit {
-        purchases: i64,
-        tickets: i64,
-    },
+    PaymentTimeout { call: String, has_persisted: bool },
+    ConfirmedOnce { requests: Vec<Sent>, was_counted_earlier: bool },
+    CancelledOnce { requests: Vec<Sent>, freed: i64 },
+    ExpiredOnce { freed: i64 },
+    NoLateTicket { requests: Vec<Sent>, was_paid_before: bool },
+    WithinLimit { purchases: i64, tickets: i64 },
+}
+
+/// A confirmation or cancellation that a case has sent.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Sent {
+    pub(super) request: String,
+    /// Its last status, if the shop has never accepted it.
+    pub(super) only_status: Option<u16>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,6 +128,7 @@ pub(super) enum Skip {
     CountHasHolds,
     NothingExpired,
     NothingResold,
+    CannotPayLate,
     NoRepeats,
     HasPrepare,
     NoRepeatedTicket,
@@ -223,7 +204,9 @@ pub(super) enum Doubt {
     // What follows a purchase.
     Rejected { request: String, text: String },
     NoTicket { request: String, text: String },
+    SecondOrder,
     HoldTooShort,
+    LateRelease,
     NotSoldOutAgain(String),
     OutOfBuyers,
 

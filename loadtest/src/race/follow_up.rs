@@ -42,7 +42,12 @@ impl FollowUp {
     pub(super) fn parse(line: &str) -> anyhow::Result<Self> {
         let parts = regex!(r"(?s)^\s*(\S+)\s+(\S+)\s*(.*)$").captures(line);
         let (_, [method, url, body]) =
-            parts.context("expected METHOD URL [BODY], such as 'POST /orders/{sale.id}/cancel'")?.extract();
+            parts.context("expected METHOD URL [BODY], such as 'POST /orders/{sale.id}'")?.extract();
+        let is_known = |name| regex!(r"^\{(buyer|seat|quantity|key|sale\..+)}$").is_match(name);
+        ensure!(
+            regex!(r"\{[^{}]*}").find_iter(url).all(|found| is_known(found.as_str())),
+            "the URL has an unknown placeholder. A field of the purchase's response looks like {{sale.id}}"
+        );
         Self { method: method.to_owned(), url: url.to_owned(), body: body.to_owned(), ..Self::default() }
             .checked()
     }
@@ -58,9 +63,10 @@ impl FollowUp {
         let url = if self.url.starts_with('/') {
             Some(self.url)
         } else {
-            normalize_url(&self.url).ok().filter(is_url)
+            // A bare word, as in `orders/1`, is more likely a path than a host.
+            normalize_url(&self.url).ok().filter(|url| is_url(url) && regex!("^[^/]*:").is_match(&self.url))
         };
-        let url = url.context("the URL must begin with / or with a host, as in /webhook")?;
+        let url = url.context("the URL must begin with /, as in /webhook, or with http://")?;
         let path = if url.starts_with('/') { &url } else { &url[origin(&url).len()..] };
         let name = format!("{method} {}", one_line(path.split(['?', '#']).next().unwrap_or_default(), 60));
         Ok(Self { method, url, name, ..self })
@@ -133,6 +139,8 @@ mod tests {
             "GET {sale.url}",
             "GET http://{sale.host}/secret",
             "GET ftp://a/secret",
+            "GET orders/secret",
+            "GET /{id}?secret",
         ] {
             assert!(!FollowUp::parse(line).unwrap_err().to_string().contains("secret"), "{line}");
         }

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use goose_k6::session::{Argument, Cookies, Exchange, Outgoing, Pending, Received};
+use indexmap::IndexMap;
 
 use super::client::{Buyer, Client, Meanwhile, Responses};
-use super::finding::Doubt;
+use super::finding::{Doubt, Sent};
 use super::follow_up::{FollowUp, Scripted};
 use super::plan::Plan;
 use super::responses::{Kind, Readings, Response, Step, describe, is_accepted};
@@ -45,6 +46,16 @@ impl Reply {
     pub(super) fn rejection(&self) -> Doubt {
         Doubt::Rejected { request: self.request.clone(), text: self.text.clone() }
     }
+}
+
+/// Lists each request once.
+pub(super) fn sent(replies: &[Reply]) -> Vec<Sent> {
+    let by_request = |reply: &Reply| {
+        let is_accepted = replies.iter().any(|it| it.request == reply.request && it.is_accepted);
+        (reply.request.clone(), (!is_accepted).then_some(reply.status))
+    };
+    let requests = IndexMap::<_, _>::from_iter(replies.iter().map(by_request));
+    Vec::from_iter(requests.into_iter().map(|(request, only_status)| Sent { request, only_status }))
 }
 
 impl Placed {
@@ -105,7 +116,12 @@ impl Client<'_> {
             return orders;
         }
         let is_example = |it: &Arc<Response>| examples.iter().any(|example| Arc::ptr_eq(example, it));
-        let new = orders.iter().map(|it| it.response.clone()).filter(|it| !is_example(it));
+        // Without the last buyers' "sold out", a sale to one of them would be taken for it.
+        let placed = HashSet::<_>::from_iter(orders.iter().map(|it| Arc::as_ptr(&it.response)));
+        let is_needed = |it: &Arc<Response>| {
+            placed.contains(&Arc::as_ptr(it)) || matches!(it.step, Step::LateCart | Step::LateBuyer)
+        };
+        let new = self.log.responses.iter().filter(|it| is_needed(it) && !is_example(it)).cloned();
         let responses = Vec::from_iter(examples.iter().cloned().chain(new));
         let readings = Readings::of(&responses);
         let addresses =
@@ -135,9 +151,11 @@ impl Client<'_> {
             let mut replies = self.follow_up(&open, None, meanwhile)?.into_iter();
             open.retain(|_| {
                 let Some(reply) = replies.next().filter(|reply| !reply.is_accepted) else { return false };
-                let may_retry = matches!(reply.status, 429 | 500..) && delivery < DELIVERIES_MAX;
-                self.log.mishaps.extend((!may_retry).then(|| reply.rejection()));
-                may_retry
+                // A later delivery may be rejected because an earlier one has worked, despite its error.
+                let is_error = matches!(reply.status, 429 | 500..);
+                let has_failed = delivery == if is_error { DELIVERIES_MAX } else { 1 };
+                self.log.mishaps.extend(has_failed.then(|| reply.rejection()));
+                is_error && !has_failed
             });
             if open.is_empty() {
                 break;
@@ -181,17 +199,15 @@ impl Client<'_> {
         Ok(replies.collect())
     }
 
-    /// Sends each request `copies` times, all together. Then it sends each again, alone.
-    pub(super) fn repeat_follow_ups(
+    /// Sends each request `copies` times, all together.
+    pub(super) fn follow_up_together(
         &self,
         order: &Placed,
         requests: &[FollowUp],
         copies: usize,
     ) -> anyhow::Result<Vec<Reply>> {
         let together = Vec::from_iter(requests.iter().flat_map(|request| vec![(order, request); copies]));
-        let mut replies = self.follow_up(&together, Some("the same order again"), &mut || Ok(()))?;
-        replies.extend(self.follow_up_in_turn(order, requests)?);
-        Ok(replies)
+        self.follow_up(&together, Some("the same order again"), &mut || Ok(()))
     }
 
     pub(super) fn follow_up_in_turn(

@@ -156,6 +156,20 @@ impl Plan {
             max_per_buyer: args.max_per_buyer.map(i64::from),
             rounds: (args.rounds > 1 || has_reset_flag).then_some(args.rounds),
         };
+        ensure!(
+            plan.hold.is_none() || plan.confirms(),
+            "--hold-seconds needs --confirm, or confirm() in a script"
+        );
+        if plan.max_per_buyer.is_some() {
+            ensure!(
+                plan.tickets.is_some(),
+                "--max-per-buyer needs --count, --count-command, or countTickets() in a script"
+            );
+            ensure!(
+                plan.template.has("{buyer}") || plan.script.prepare,
+                "--max-per-buyer needs {{buyer}} in the purchase, or prepare() in a script"
+            );
+        }
         Ok(Self { repeaters: cases::repeaters(&plan, args.twice.is_none())?, ..plan })
     }
 

@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use goose_k6::session::User;
 use tokio::runtime::Handle;
 
-use super::cases::{self, CART_SEATS, Resale};
+use super::cases::{self, CART_SEATS, LateConfirmations, Resale};
 use super::client::{Buyer, Client, Responses, Retries};
 use super::count::{Counter, Unit};
 use super::finding::{Doubt, Name, Outcome, Skip};
@@ -65,6 +65,7 @@ pub(super) struct Round<'a> {
     /// The orders whose seats have been sold again.
     pub(super) released: Vec<Placed>,
     pub(super) last_resale: Resale,
+    pub(super) late_confirmations: Vec<LateConfirmations>,
 }
 
 /// Runs a round, and judges it. Fails only before the first purchase.
@@ -108,6 +109,7 @@ pub(super) fn run(
         unpaid: None,
         released: Vec::new(),
         last_resale: Resale::default(),
+        late_confirmations: Vec::new(),
     };
     if !plan.has_named_seats && plan.template.gives_each_buyer_a_seat() {
         round.client.log.mishaps.push(Doubt::OwnSeats);
@@ -209,11 +211,7 @@ impl Round<'_> {
     /// Returns the ticket count once it has the earlier purchases, which must not count as later ones.
     pub(super) fn await_tickets(&self) -> anyhow::Result<i64> {
         let count = self.tickets.as_ref().context("there is no ticket count")?.reach(self.taken)?;
-        ensure!(
-            count >= self.taken,
-            "the ticket count rose by only {count} for the first {} seats",
-            self.taken
-        );
+        ensure!(count >= self.taken, "the ticket count rose by {count} instead of {}", self.taken);
         Ok(count)
     }
 

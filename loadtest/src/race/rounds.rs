@@ -6,7 +6,7 @@
 
 use buyers::Verdict;
 
-use super::finding::{Doubt, Finding, Name, Outcome, Proof, Remark};
+use super::finding::{Doubt, Finding, Outcome, Proof, Remark, Skip};
 use super::plan::RoundKind;
 
 /// The outcome that stands for a whole run.
@@ -67,14 +67,15 @@ pub(super) async fn run(
 
 /// Only the last round is reported, so it inherits what only an earlier one has found.
 fn carry_over(earlier: &Outcome, mut next: Outcome) -> Outcome {
-    if let Finding::Pass(mut proof @ Proof::LostReplies { .. }) = earlier.finding(Name::LostReplies).clone() {
-        if let Proof::LostReplies { is_from_round_1, .. } = &mut proof {
-            *is_from_round_1 = true;
+    for case in &earlier.cases {
+        if *next.finding(case.name) == Finding::Skipped(Skip::OtherRound) {
+            let mut finding = case.finding.clone();
+            if let Finding::Pass(Proof::LostReplies { is_from_round_1, .. }) = &mut finding {
+                *is_from_round_1 = true;
+            }
+            next.set(case.name, finding);
         }
-        next.set(Name::LostReplies, Finding::Pass(proof));
     }
-
-    next.set(Name::PaymentTimeout, earlier.finding(Name::PaymentTimeout).clone());
 
     let as_earlier = |remark: &Remark| match remark {
         Remark::Throttled { .. } | Remark::ThrottledEarlier => Some(Remark::ThrottledEarlier),
@@ -111,7 +112,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::race::finding::{CaseResult, Fault, Skip};
+    use crate::race::finding::{CaseResult, Fault, Name};
 
     /// `words` has the verdict, and what else the round has seen.
     fn outcome(words: &str) -> Outcome {
@@ -122,14 +123,12 @@ mod tests {
         };
         let lost_replies = if words.contains("persisted") {
             lost_replies(false)
+        } else if words.contains("skipped") {
+            Finding::Skipped(Skip::NoChargingCall)
         } else {
             Finding::Skipped(Skip::OtherRound)
         };
-        let cases = [
-            (Name::Overselling, finding),
-            (Name::LostReplies, lost_replies),
-            (Name::PaymentTimeout, Finding::Skipped(Skip::Flag("--payment-proxy"))),
-        ];
+        let cases = [(Name::Overselling, finding), (Name::LostReplies, lost_replies)];
         Outcome {
             cases: cases.map(|(name, finding)| CaseResult { name, finding, time: Duration::ZERO }).to_vec(),
             remarks: Vec::from_iter(words.contains("early").then_some(Remark::SoldOutTooEarly { buyers: 1 })),
@@ -178,5 +177,7 @@ mod tests {
         let last = play("pass,pass persisted early,pass,pass", 3).await;
         assert_eq!(*last.finding(Name::LostReplies), lost_replies(true));
         assert_eq!(last.remarks, [Remark::SoldOutTooEarlyEarlier]);
+        let last = play("pass,pass skipped,pass", 2).await;
+        assert_eq!(*last.finding(Name::LostReplies), Finding::Skipped(Skip::NoChargingCall));
     }
 }

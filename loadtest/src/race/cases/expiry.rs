@@ -1,17 +1,12 @@
 //! The order for the last seat is never confirmed. When its hold expires, its seats must come back once,
 //! although each of the shop's processes may be looking for expired holds.
 
-use super::Case;
-use super::resale::{self, Resale};
-use crate::race::finding::{Fault, Finding, Proof, Release, Skip};
+use super::resale::{self, Released, Resale};
+use super::{Case, late_payment};
+use crate::race::finding::{Finding, Proof, Release, Skip};
 use crate::race::plan::{Plan, RoundKind};
 use crate::race::round::Round;
 use crate::race::sale::Sale;
-
-/// A shop may release expired holds when a buyer comes, so several come at once.
-const TOGETHER: i64 = 3;
-/// These buyers stay for the rest of this case, and for the later ones.
-const RESERVE: i64 = 8;
 
 #[derive(Default)]
 pub(super) struct Expiry {
@@ -20,11 +15,7 @@ pub(super) struct Expiry {
 
 impl Case for Expiry {
     fn needs(&self, plan: &Plan, _: RoundKind) -> Result<i64, Skip> {
-        match plan.hold {
-            None => Err(Skip::Flag("--hold-seconds")),
-            Some(_) if !plan.confirms() => Err(Skip::Flag("--confirm")),
-            Some(_) => resale::needs(plan),
-        }
+        if plan.hold.is_some() { resale::needs(plan) } else { Err(Skip::Flag("--hold-seconds")) }
     }
 
     fn can_send(&self, round: &Round) -> Result<(), Skip> {
@@ -33,26 +24,20 @@ impl Case for Expiry {
 
     fn send(&mut self, round: &mut Round) -> anyhow::Result<()> {
         let (Some(order), Some(hold)) = (round.unpaid.take(), round.plan.hold) else { return Ok(()) };
+        let released = Released::new(round, order)?;
         // The resale begins with one `count_wait`.
         let wait = hold + round.plan.long_wait() - round.plan.count_wait;
-        round.client.user.sleep(wait.saturating_sub(order.placed_at.elapsed()))?;
-        let together = if round.late_buyers_left() >= TOGETHER + RESERVE { TOGETHER } else { 0 };
-        self.resale = Resale::run(round, order, together, false)?;
-        Ok(())
+        round.client.user.sleep(wait.saturating_sub(released.order.placed_at.elapsed()))?;
+        self.resale = Resale::run(round, released, Release::Expiry, false)?;
+        // After a cancellation, a seat could come back late, and rightly go to this order.
+        late_payment::confirm_released(round)
     }
 
     fn judge(&self, sale: &Sale) -> Finding {
-        let had = self.resale.had;
-        match self.resale.freed(sale) {
-            (freed, doubt) if freed > had => Finding::Fail(Fault::ReleasedTwice {
-                by: Release::Expiry,
-                had,
-                freed,
-                is_exact: doubt.is_none(),
-            }),
-            (_, Some(doubt)) => Finding::unknown(doubt),
-            (0, None) => Finding::Skipped(Skip::NothingExpired),
-            (freed, None) => Finding::Pass(Proof::ExpiredOnce { freed }),
+        match self.resale.judge(sale, Release::Expiry) {
+            Err(finding) => finding,
+            Ok(0) => Finding::Skipped(Skip::NothingExpired),
+            Ok(freed) => Finding::Pass(Proof::ExpiredOnce { freed }),
         }
     }
 }

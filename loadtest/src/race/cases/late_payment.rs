@@ -1,24 +1,29 @@
 //! An order has expired or was cancelled, and its seat is sold again. Its confirmation then arrives after
 //! all, and must not get a ticket.
 
-use anyhow::Context as _;
+use std::mem;
 
 use super::Case;
-use super::resale::{self, Resale};
-use crate::race::finding::{Fault, Finding, Proof, Skip};
+use super::resale::{self, Released, Resale};
+use crate::race::finding::{Doubt, Fault, Finding, Proof, Release, Skip};
+use crate::race::orders::{self, Reply};
 use crate::race::plan::{Plan, RoundKind};
 use crate::race::round::Round;
 use crate::race::sale::Sale;
 
 #[derive(Default)]
 pub(super) struct LatePayment {
-    /// The last resale, which shows that no seat was free.
-    pub(super) resale: Resale,
-    /// The orders that were confirmed late, and how many of them for the first time.
-    pub(super) orders: usize,
-    pub(super) unpaid: usize,
-    /// How far that raised the ticket count.
-    pub(super) tickets: i64,
+    attempts: Vec<LateConfirmations>,
+}
+
+/// The confirmations of the orders that were released before one resale.
+pub(in crate::race) struct LateConfirmations {
+    /// It shows that no seat was free.
+    resale: Resale,
+    replies: Vec<Reply>,
+    has_first_payment: bool,
+    /// How far they raised the ticket count.
+    tickets: i64,
 }
 
 impl Case for LatePayment {
@@ -33,44 +38,63 @@ impl Case for LatePayment {
 
     fn send(&mut self, round: &mut Round) -> anyhow::Result<()> {
         // The order that was cancelled repeatedly had been paid, so its webhook would only be a duplicate.
-        if let Some(mut order) = round.unpaid.take().filter(|_| round.plan.cancels()) {
+        if let Some(order) = round.unpaid.take().filter(|_| round.plan.cancels()) {
+            let mut released = Released::new(round, order)?;
+            let order = &mut released.order;
             let is_cancelled = resale::can_send(round).is_ok() && {
-                let requests = round.client.cancellations(&order)?;
-                round.client.follow_up_in_turn(&order, &requests)?.iter().any(|reply| reply.is_accepted)
+                let requests = round.client.cancellations(order)?;
+                round.client.follow_up_in_turn(order, &requests)?.iter().any(|reply| reply.is_accepted)
             };
             if is_cancelled {
-                Resale::run(round, order, 0, false)?;
+                Resale::run(round, released, Release::Cancellation, false)?;
             } else {
                 // Its hold must not expire, and free a seat for the others.
-                let requests = round.client.confirmations(&mut order)?;
-                round.client.follow_up_in_turn(&order, &requests[..1])?;
+                let requests = round.client.confirmations(order)?;
+                round.client.follow_up_in_turn(order, &requests[..1])?;
             }
         }
-        if round.released.is_empty() {
-            return Ok(());
-        }
-
-        let counter = round.tickets.as_ref().context("there is no ticket count")?;
-        let before = counter.settle(i64::MIN)?;
-        for order in &mut round.released {
-            let is_unpaid = !order.was_confirmed();
-            // A script's payment fails if the shop has also cancelled it at the gateway.
-            let Ok(requests) = round.client.confirmations(order) else { continue };
-            self.orders += 1;
-            self.unpaid += usize::from(is_unpaid);
-            round.client.follow_up_in_turn(order, &requests)?;
-        }
-        self.tickets = counter.settle(i64::MIN)? - before;
-        self.resale = round.last_resale.clone();
+        confirm_released(round)?;
+        self.attempts = mem::take(&mut round.late_confirmations);
         Ok(())
     }
 
     fn judge(&self, sale: &Sale) -> Finding {
-        match self.resale.freed(sale) {
-            _ if self.orders == 0 => Finding::Skipped(Skip::NothingResold),
-            (_, Some(doubt)) => Finding::unknown(doubt),
-            _ if self.tickets > 0 => Finding::Fail(Fault::LateTicket { tickets: self.tickets }),
-            _ => Finding::Pass(Proof::NoLateTicket { was_paid_before: self.unpaid == 0 }),
+        let sent = Vec::from_iter(self.attempts.iter().filter(|it| !it.replies.is_empty()));
+        let doubt = |it: &LateConfirmations| {
+            // A seat that came back after the resale may rightly have gone to this order.
+            let may_have_seat = (1..=it.resale.missing).contains(&it.tickets);
+            it.resale.sold(sale).1.or(may_have_seat.then_some(Doubt::LateRelease))
+        };
+        let tickets = sent.iter().filter(|it| doubt(it).is_none()).map(|it| it.tickets.max(0)).sum();
+        match sent.iter().find_map(|it| doubt(it)) {
+            _ if tickets > 0 => Finding::Fail(Fault::LateTicket { tickets }),
+            Some(doubt) => Finding::unknown(doubt),
+            None if self.attempts.is_empty() => Finding::Skipped(Skip::NothingResold),
+            None if sent.is_empty() => Finding::Skipped(Skip::CannotPayLate),
+            None => Finding::Pass(Proof::NoLateTicket {
+                requests: orders::sent(&Vec::from_iter(sent.iter().flat_map(|it| it.replies.clone()))),
+                was_paid_before: !sent.iter().any(|it| it.has_first_payment),
+            }),
         }
     }
+}
+
+/// Confirms the orders whose seats have been sold again.
+pub(super) fn confirm_released(round: &mut Round) -> anyhow::Result<()> {
+    let orders = mem::take(&mut round.released);
+    let Some(counter) = round.tickets.as_ref().filter(|_| !orders.is_empty()) else { return Ok(()) };
+    let before = counter.settle(i64::MIN)?;
+    let (mut replies, mut has_first_payment) = (Vec::new(), false);
+    for mut order in orders {
+        let is_unpaid = !order.was_confirmed();
+        // A script's payment fails if the shop has also cancelled it at the gateway.
+        let Ok(requests) = round.client.confirmations(&mut order) else { continue };
+        has_first_payment |= is_unpaid;
+        replies.extend(round.client.follow_up_in_turn(&order, &requests)?);
+    }
+    // A shop that has issued tickets in the background gets as long for this one.
+    let tickets = counter.settle(if counter.was_late.get() { before + 1 } else { i64::MIN })? - before;
+    let resale = round.last_resale.clone();
+    round.late_confirmations.push(LateConfirmations { resale, replies, has_first_payment, tickets });
+    Ok(())
 }

@@ -18,12 +18,7 @@ pub(super) struct Limit {
 
 impl Case for Limit {
     fn needs(&self, plan: &Plan, _: RoundKind) -> Result<i64, Skip> {
-        match () {
-            () if plan.max_per_buyer.is_none() => Err(Skip::Flag("--max-per-buyer")),
-            () if plan.tickets.is_none() => Err(Skip::Flag("--count")),
-            () if !plan.template.has("{buyer}") && !plan.script.prepare => Err(Skip::Flag("{buyer}")),
-            () => Ok(0),
-        }
+        plan.max_per_buyer.map(|_| 0).ok_or(Skip::Flag("--max-per-buyer"))
     }
 
     /// A correct shop leaves two of its seats, which is enough for the final burst.

@@ -25,6 +25,7 @@ use anyhow::ensure;
 use buyers::Verdict;
 
 pub(super) use self::carts::CART_SEATS;
+pub(super) use self::late_payment::LateConfirmations;
 pub(super) use self::lost_replies::CALLS_MAX;
 pub(super) use self::resale::Resale;
 use super::finding::{CaseResult, Cause, Doubt, Fault, Finding, Name, Outcome, Proof, Remark, Skip};
@@ -163,15 +164,14 @@ fn share_findings(outcome: &mut Outcome) {
         _ => outcome.set(Name::Carts, overselling),
     }
 
-    // A second click or a lost reply can explain what a more general case has found.
+    // A specific case can explain what a more general case has found.
     let blames_stub =
         |doubt: &Doubt| matches!(doubt, Doubt::StubIgnoresKeys(_) | Doubt::StubRejectsRepeat { .. });
-    for name in [Name::SecondClick, Name::PaymentTimeout, Name::LostReplies] {
+    for name in [Name::Confirmation, Name::SecondClick, Name::PaymentTimeout, Name::LostReplies] {
         match outcome.finding(name).clone() {
             found @ Finding::Fail(Fault::SecondTicket { .. }) => outcome.set(Name::Repeats, found),
-            found if found.verdict() == Verdict::Fail || found.doubts().iter().any(blames_stub) => {
-                outcome.set(Name::Charges, found)
-            }
+            found @ Finding::Fail(Fault::Overcharged { .. }) => outcome.set(Name::Charges, found),
+            found if found.doubts().iter().any(blames_stub) => outcome.set(Name::Charges, found),
             _ => {}
         }
     }

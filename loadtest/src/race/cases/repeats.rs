@@ -46,6 +46,10 @@ impl Case for Repeats {
             early.any(|first| own.any(|it| it.order.buyer == first.order.buyer && it.index != first.index));
         match sale.doubt.clone().filter(|doubt| !(*doubt == Doubt::OversoldInexactly && is_clear)) {
             Some(doubt) => Finding::unknown(doubt),
+            // A second order may hold a seat, and never reach the count.
+            None if sale.plan.confirms() && own.any(|it| it.kind == Kind::SecondTicket) => {
+                Finding::unknown(Doubt::SecondOrder)
+            }
             None if was_repeated => Finding::Pass(Proof::NoSecondTicket { may_charge_twice: false }),
             None => Finding::unknown(Doubt::NotRepeated),
         }

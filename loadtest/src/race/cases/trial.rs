@@ -117,13 +117,19 @@ fn buy(round: &mut Round, buyer: Buyer, setup: &Setup) -> anyhow::Result<(Trial,
         }
         let calls = ledger.calls_since(first_call);
         let is_final = !plan.is_queued && responses[0].status != 202 && !responses[0].is_lost();
-        watch.trial.decided_at = (is_final && calls.iter().any(|call| call.is_closed)).then_some(calls.len());
+        watch.trial.decided_at = (is_final && has_lost(&calls)).then_some(calls.len());
         Ok(responses)
     };
     let first = send(&mut round.client, 0)?;
     let responses = round.client.retry_with(first, retries, send)?;
     let orders = round.client.take_orders(&round.examples);
+    let had_lost = has_lost(&ledger.calls_since(first_call));
     round.client.confirm(orders, &mut || watch.count_during_pauses())?;
+    // A shop that pays in the confirmation gives its final response there.
+    let calls = ledger.calls_since(first_call);
+    if plan.confirms() && !had_lost && has_lost(&calls) {
+        watch.trial.decided_at = Some(calls.len());
+    }
     watch.await_reaction(&round.client, responses.iter().any(|it| it.is_success()))?;
     Ok((Trial { charges: counter.read()? - setup.charges, ..watch.trial }, responses, first_call))
 }
@@ -204,6 +210,10 @@ impl Watch<'_> {
             client.user.sleep(POLL_INTERVAL)?;
         }
     }
+}
+
+fn has_lost(calls: &[Call]) -> bool {
+    calls.iter().any(|call| call.is_closed)
 }
 
 fn is_delivered(call: &Call) -> bool {

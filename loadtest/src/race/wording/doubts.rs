@@ -231,13 +231,21 @@ pub(super) fn doubt(plan: &Plan, doubt: &Doubt) -> String {
         }
 
         Doubt::Rejected { request, text } => &format!(
-            "The shop rejected an order's first {request}:\n{text}\nCheck that request. If it needs a \
+            "The shop did not accept an order's first {request}:\n{text}\nCheck that request. If it needs a \
              payment or a signature, use a script."
         ),
         Doubt::NoTicket { request, text } => &format!(
             "The ticket count did not rise after {request}, which got:\n{text}\nThe shop may be losing \
              tickets. Check the request and the count."
         ),
+        Doubt::SecondOrder => {
+            "The response to a repeated purchase looks like a second order, but confirming it added no \
+             ticket. Check whether that order exists and holds a seat."
+        }
+        Doubt::LateRelease => {
+            "A released seat did not come back in time, and may explain a later ticket. If the shop releases \
+             seats in the background, raise --count-wait."
+        }
         Doubt::HoldTooShort => {
             "A buyer got a seat after the final burst, whose holds may have expired by then. That may be an \
              oversell. Make the shop's holds longer, and raise --hold-seconds."

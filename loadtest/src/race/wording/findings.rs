@@ -3,7 +3,7 @@
 use ticketing_types::plural;
 
 use super::doubts::{doubt, when};
-use crate::race::finding::{Cause, Fault, Finding, Proof, Reaction, Release, Skip};
+use crate::race::finding::{Cause, Fault, Finding, Proof, Reaction, Release, Sent, Skip};
 use crate::race::plan::Plan;
 use crate::race::responses::seats::SharedSeat;
 
@@ -70,6 +70,7 @@ fn fix(plan: &Plan, fault: &Fault) -> &'static str {
     match fault {
         Fault::Oversold { by_carts: true, .. } => "docs/sql-shop.md#2-reserve-the-seats",
         Fault::Overcharged { cause: Cause::LostReply { .. }, .. } => "docs/sql-shop.md#3-pay",
+        Fault::Overcharged { cause: Cause::Confirmation, .. } => "docs/sql-checkout.md#hold-the-seats",
         Fault::Overcharged { .. } => "docs/sql-shop.md#buy-and-retry",
         Fault::FulfilledTwice { .. } => "docs/sql-checkout.md#fulfil-the-order-once",
         Fault::ReleasedTwice { by: Release::Cancellation, .. } => "docs/sql-shop.md#cancel",
@@ -99,6 +100,9 @@ fn cause(cause: &Cause) -> String {
         Cause::SecondClick => {
             "A copy of a purchase came while the first was still in progress, and both were charged."
                 .to_owned()
+        }
+        Cause::Confirmation => {
+            "One order was confirmed several times, and charged more than once.".to_owned()
         }
         Cause::LostReply { call, reaction, is_timeout } => {
             let reaction = match reaction {
@@ -164,42 +168,52 @@ fn proof(plan: &Plan, proof: &Proof) -> String {
             format!("A timeout causes no extra charge ({call}).{}", when(*has_persisted, HAS_PERSISTED))
         }
         Proof::ConfirmedOnce { requests, was_counted_earlier } => {
-            let describe = |(name, status): &(String, Option<u16>)| {
-                status.map_or(name.clone(), |status| format!("{name}, which got only {status}"))
-            };
             let limit = when(
                 *was_counted_earlier,
                 "\nThe count had that ticket before its confirmation, so it may not show a second \
                  fulfilment.",
             );
-            format!(
-                "A repeated confirmation issues one ticket ({}).{limit}",
-                Vec::from_iter(requests.iter().map(describe)).join("; ")
-            )
+            format!("A repeated confirmation issues one ticket ({}).{limit}", list(requests))
         }
-        Proof::CancelledOnce { requests, freed } => {
-            let result = if *freed == 0 { "frees no seat" } else { "frees its seat once" };
-            format!("A repeated cancellation {result} ({}).", requests.join("; "))
+        Proof::CancelledOnce { requests, freed: 0 } => format!(
+            "A repeated cancellation frees no seat for sale within {} seconds ({}), so a second release \
+             could not show.",
+            plan.long_wait().as_secs(),
+            list(requests)
+        ),
+        Proof::CancelledOnce { requests, .. } => {
+            format!("A repeated cancellation frees its seat once ({}).", list(requests))
         }
-        Proof::ExpiredOnce { freed } => {
-            format!("An expired hold frees its {} once.", if *freed == 1 { "seat" } else { "seats" })
+        Proof::ExpiredOnce { freed } => format!(
+            "An expired hold frees its {} once. A short race between two expiry jobs may not show in one \
+             hold.",
+            if *freed == 1 { "seat" } else { "seats" }
+        ),
+        Proof::NoLateTicket { requests, was_paid_before: false } => {
+            format!("A late payment gets no ticket ({}). Its refund was not checked.", list(requests))
         }
-        Proof::NoLateTicket { was_paid_before: false } => {
-            "A late payment gets no ticket. Its refund was not checked.".to_owned()
+        Proof::NoLateTicket { was_paid_before: true, .. } => {
+            "A cancelled order that is confirmed again gets no ticket. A first payment after the release was \
+             not tested."
+                .to_owned()
         }
-        Proof::NoLateTicket { was_paid_before: true } => "A cancelled order that is confirmed again gets no \
-            ticket. A first payment after the release was not tested."
-            .to_owned(),
         Proof::WithinLimit { purchases, tickets } => tabs(plan, *purchases, *tickets),
         Proof::TicketAfterSellOut => "A retry after the sell-out gets its ticket.".to_owned(),
     }
+}
+
+fn list(requests: &[Sent]) -> String {
+    let describe = |Sent { request, only_status }: &Sent| {
+        only_status.map_or(request.clone(), |status| format!("{request}, which got only {status}"))
+    };
+    Vec::from_iter(requests.iter().map(describe)).join("; ")
 }
 
 pub(super) fn skip(plan: &Plan, skip: Skip) -> &'static str {
     match skip {
         Skip::Flag(flag) => flag,
         Skip::MoreSeats => "more seats",
-        Skip::NamedSeats => "no {seat}",
+        Skip::NamedSeats => "without {seat}",
         Skip::AfterFailure => "another case has failed",
         Skip::AfterExtraCharge => "an earlier buyer had an extra charge",
         Skip::NoChargingCall => "no call of the shop charged",
@@ -207,12 +221,13 @@ pub(super) fn skip(plan: &Plan, skip: Skip) -> &'static str {
         Skip::NeverSoldOut => "no queue",
         Skip::CountHasHolds => "a count of confirmed tickets",
         Skip::NothingExpired => "no seat came back",
-        Skip::NothingResold => "a payment for a seat that was sold again",
+        Skip::NothingResold => "no seat was sold again",
+        Skip::CannotPayLate => "confirm() failed for a released order",
         Skip::NoRepeats if plan.seats == 1 => "more seats",
         Skip::NoRepeats => "--twice",
         Skip::HasPrepare => "prepare",
         Skip::NoRepeatedTicket => "no repeat showed its ticket",
-        Skip::NoCarts if plan.has_named_seats => "no {seat}",
+        Skip::NoCarts if plan.has_named_seats => "without {seat}",
         Skip::NoCarts => "{quantity}",
         Skip::CartRejected => "the shop rejected one",
         Skip::NoCartSold => "none was sold",

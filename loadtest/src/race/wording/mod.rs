@@ -155,7 +155,8 @@ fn advice(plan: &Plan, outcome: &Outcome) -> Vec<String> {
         }
         _ => return Vec::new(),
     };
-    vec![text]
+    let limits = "No case covers crashes or refunds: docs/reference/race.md#what-no-case-covers";
+    [text].into_iter().chain((outcome.verdict() == Verdict::Pass).then(|| limits.to_owned())).collect()
 }
 
 fn describes_round(remark: &Remark) -> bool {
@@ -270,7 +271,14 @@ mod tests {
             };
             let mut steps = ScriptSteps::default();
             steps.prepare = mask >> flags.len() == 1;
-            let plan = Plan::new(&args, Template::from_args(&args).unwrap(), steps, None).unwrap();
+            // Some flags need another one.
+            let Ok(plan) = Plan::new(&args, Template::from_args(&args).unwrap(), steps, None) else {
+                assert!(
+                    words.iter().any(|it| it.starts_with("--hold") || it.starts_with("--max")),
+                    "{words:?}"
+                );
+                continue;
+            };
             let cases = cases::table_for(&plan, RoundKind::First, true).map(|row| {
                 let finding = row.skip.map_or(Finding::Pass(Proof::SecondClick), Finding::Skipped);
                 CaseResult { name: row.name, finding, time: Duration::ZERO }

@@ -27,7 +27,7 @@ const ALL: &[&str] = &[COUNT, CHARGES, WEBHOOK, RETURN_PAGE, CANCEL, HOLDS, MAX]
 const WITHOUT_HOLDS: &[&str] = &[COUNT, WEBHOOK, RETURN_PAGE, CANCEL, MAX];
 
 /// Each fault with its verdict line.
-const FAULTS: [(Fault, &str); 10] = [
+const FAULTS: [(Fault, &str); 12] = [
     (SellsToThirdClick, "Not idempotent: a repeated purchase gets a second ticket. It came while"),
     (ChargesThirdClick, "while the first was still in progress, and both were charged"),
     (
@@ -45,12 +45,16 @@ const FAULTS: [(Fault, &str); 10] = [
     (FulfilsLatePayment, "Ticket without a seat: "),
     (RevivesCancelledOrder, "Ticket without a seat: "),
     (LimitRace, "Over the limit: One buyer's 4 simultaneous purchases got 4 tickets, for a limit of 2."),
+    (ReturnPageRace, "issued 2 tickets"),
+    (ChargesEachConfirmation, "One order was confirmed several times, and charged more than once."),
 ];
 
 async fn race_in(folder: &Path, spec: Spec, flags: &[&str]) -> (i32, String, Arc<Shop>) {
     let shop = Shop::start(spec).await;
     let twice = if flags.contains(&"--twice=0") { String::new() } else { format!(" --twice {TWICE}") };
-    let args = format!("race {}/orders/{{buyer}} --seats {} --count-wait 0{twice}", shop.origin, spec.seats);
+    let carts = if spec.has_carts { " -d {quantity}" } else { "" };
+    let args =
+        format!("race {}/orders/{{buyer}} --seats {} --count-wait 0{twice}{carts}", shop.origin, spec.seats);
     let fill = |flag: &&str| {
         flag.replace("SHOP", &shop.origin)
             .replace("HOLD", &HOLD.as_secs().to_string())
@@ -82,7 +86,7 @@ fn with(fault: Fault) -> Spec {
 async fn a_pass_names_the_requests_that_were_repeated_and_a_race_in_one_fails() {
     let passed = "A repeated confirmation issues one ticket (POST /webhook; GET /thanks/{sale.order.id}). \
         A repeated cancellation frees its seat once (POST /cancel/{sale.order.id}). A late payment gets no \
-        ticket.";
+        ticket (POST /webhook; GET /thanks/{sale.order.id}).";
     let never_expires = |spec| Spec { expires: false, ..spec };
     assert_cases(&[
         (never_expires(RIGHT), WITHOUT_HOLDS, exit::OK, passed),
@@ -94,18 +98,20 @@ async fn a_pass_names_the_requests_that_were_repeated_and_a_race_in_one_fails() 
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_generated_shop_fails_only_the_case_of_its_fault() {
-    for_each_concurrent(seeds_or(if testkit::is_thorough() { "0..84" } else { "0..14" }), async |seed| {
+    for_each_concurrent(seeds_or(if testkit::is_thorough() { "0..96" } else { "0..16" }), async |seed| {
         let rng = &mut SmallRng::seed_from_u64(seed);
-        let fault = FAULTS.get(seed as usize % 14);
+        let fault = FAULTS.get(seed as usize % 16);
         let needs_resale = matches!(fault, Some((CancellationRace | CancelsAgain, _)));
         let spec = Spec {
-            seats: rng.random_range(18..40),
+            seats: rng.random_range(22..40),
             fault: fault.map(|(fault, _)| *fault),
             refusal: *[200, 409, 422].choose(rng).unwrap(),
             repeat_status: *[200, 404, 409, 500].choose(rng).unwrap(),
             counts_cancelled: rng.random(),
             resells_cancelled: needs_resale || rng.random_bool(0.7),
             cancels_unpaid: rng.random(),
+            reseats_late_payment: rng.random(),
+            has_carts: rng.random(),
             ..RIGHT
         };
 
@@ -146,7 +152,17 @@ async fn a_case_runs_with_only_the_flags_that_it_needs_or_says_what_it_lacks() {
             exit::OK,
             "expiry (a count of confirmed tickets)",
         ),
-        (lasting(RIGHT), &[WEBHOOK, MAX], exit::OK, "confirmations, limits (--count)"),
+        (lasting(RIGHT), &[WEBHOOK], exit::OK, "confirmations (--count)"),
+        (Spec { has_carts: true, ..lasting(RIGHT) }, &[COUNT, WEBHOOK], exit::OK, "sold 20 tickets"),
+        (
+            Spec { first_fulfilment_status: 500, repeat_status: 409, ..lasting(RIGHT) },
+            &[COUNT, WEBHOOK],
+            exit::OK,
+            "sold 20 tickets",
+        ),
+        (lasting(with(OrdersAgain)), &[COUNT, WEBHOOK], exit::UNKNOWN, "looks like a second order"),
+        (RIGHT, &[WEBHOOK, MAX], exit::ERROR, "--max-per-buyer needs --count"),
+        (RIGHT, &[COUNT, HOLDS], exit::ERROR, "--hold-seconds needs --confirm"),
         (few_seats, &[COUNT, WEBHOOK, "--max-per-buyer=3", "--twice=0"], exit::OK, "limits (more seats)"),
         (
             lasting(RIGHT),
@@ -158,13 +174,13 @@ async fn a_case_runs_with_only_the_flags_that_it_needs_or_says_what_it_lacks() {
             lasting(RIGHT),
             &[COUNT, wrong_page],
             exit::UNKNOWN,
-            "rejected an order's first GET /missing/{sale.order.id}: 404",
+            "did not accept an order's first GET /missing/{sale.order.id}: 404",
         ),
         (
             lasting(RIGHT),
             &["--cancel=POST /missing"],
             exit::UNKNOWN,
-            "rejected an order's first POST /missing: 404",
+            "did not accept an order's first POST /missing: 404",
         ),
         (
             lasting(RIGHT),
@@ -172,8 +188,44 @@ async fn a_case_runs_with_only_the_flags_that_it_needs_or_says_what_it_lacks() {
             exit::UNKNOWN,
             "no text or number for {sale.id}",
         ),
-        (lasting(RIGHT), &[COUNT, "--confirm=GET /stats"], exit::UNKNOWN, "ticket count rose by only 0"),
+        (
+            lasting(RIGHT),
+            &[COUNT, "--confirm=GET /stats"],
+            exit::UNKNOWN,
+            "ticket count rose by 0 instead of",
+        ),
         (RIGHT, &["--confirm=/webhook"], exit::ERROR, "--confirm: expected METHOD URL"),
+    ])
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_seat_that_comes_back_late_or_goes_to_a_waiting_list_is_counted_for_its_own_release() {
+    let lagging = |release_lag, spec| Spec { release_lag, reseats_late_payment: true, ..spec };
+    let waiting = |spec| Spec { has_waiting_list: true, counts_cancelled: true, expires: false, ..spec };
+    let (cancels, expires) = (&[COUNT, WEBHOOK, CANCEL], &[COUNT, WEBHOOK, CANCEL, HOLDS]);
+    let too_late = "A released seat did not come back in time";
+    assert_cases(&[
+        (lagging(1, Spec { expires: false, ..RIGHT }), cancels, exit::OK, "frees its seat once"),
+        (
+            lagging(1, Spec { expires: false, ..with(CancelsAgain) }),
+            cancels,
+            exit::VIOLATION,
+            "freed 5 seats",
+        ),
+        // The expired seat comes back together with the cancelled one.
+        (lagging(5, RIGHT), expires, exit::UNKNOWN, too_late),
+        (lagging(5, with(CancelsAgain)), expires, exit::VIOLATION, "Released twice: Cancelling"),
+        (waiting(RIGHT), cancels, exit::OK, "frees its seat once"),
+        (waiting(with(CancellationRace)), cancels, exit::VIOLATION, "freed 4 seats"),
+        // The cancelled seat, which never comes back, does not excuse the expired order's ticket.
+        (
+            Spec { resells_cancelled: false, ..with(FulfilsLatePayment) },
+            expires,
+            exit::VIOLATION,
+            "without a seat",
+        ),
     ])
     .await;
 }

@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::observations::RATE_LIMIT;
 use super::payment_shop::{API_KEY, Flow, Handling, RIGHT, Shop, Spec, Stub};
 use super::verdicts::seeds_or;
-use crate::{exit, for_each_concurrent, has_phrase, loadtest};
+use crate::{command, exit, for_each_concurrent, has_phrase, loadtest, run};
 
 const COUNT: &str = " --count SHOP/tickets";
 const PASSED: &str = "A lost payment reply causes no extra charge";
@@ -183,6 +183,23 @@ async fn a_shop_that_handles_a_closed_connection_can_still_mishandle_a_timeout()
         ),
         (patient, "", exit::OK, "timeouts (a payment timeout under 5 × --count-wait)"),
     ])
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_shop_that_charges_in_its_confirmation_loses_its_replies_there() {
+    let cases = [
+        (Handling::Resumes, exit::OK, PASSED),
+        (Handling::Confirms, exit::OK, "a later retry was not tested"),
+        (Handling::FreshKey, exit::VIOLATION, ANOTHER_KEY),
+    ];
+    for_each_concurrent(cases, async |(handling, expected_status, message)| {
+        let shop = Shop::start(Spec { flow: Flow::ChargeInConfirmation, ..with(handling) }).await;
+        let args = format!("race {} {} --count-wait 0", shop.flags(), shop.proxy_flag());
+        let (status, output) = run(command(&args, "/".as_ref()).arg("--confirm=POST /pay/{key}")).await;
+        assert!(status == Some(expected_status) && has_phrase(&output, message), "{handling:?}\n{output}");
+    })
     .await;
 }
 

@@ -2,6 +2,7 @@
 //! It has at most one fault. Barriers force each race, so they mirror how `loadtest race` numbers its buyers.
 
 use std::collections::HashMap;
+use std::mem;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -14,9 +15,9 @@ use tokio::sync::Barrier;
 pub(super) const HOLD: Duration = Duration::from_secs(3);
 pub(super) const LIMIT: usize = 2;
 pub(super) const TWICE: usize = 3;
-/// The first two of the `--buyers`.
+/// The first and third of the `--buyers`, unless a cart comes before them.
 const CONFIRMED_TWICE: usize = TWICE + 1;
-const WITH_TABS: usize = TWICE + 2;
+const WITH_TABS: usize = TWICE + 3;
 const PURCHASE_TIME: Duration = Duration::from_millis(400);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -28,6 +29,8 @@ pub(super) enum Fault {
     ConfirmationRace,
     /// The return page fulfils an order, whatever its status.
     ReturnPageFulfils,
+    /// Like `ConfirmationRace`, but a webhook finishes before a return page has read the status.
+    ReturnPageRace,
     CancellationRace,
     /// Each cancellation releases the seat.
     CancelsAgain,
@@ -38,6 +41,10 @@ pub(super) enum Fault {
     /// It fulfils each order that is not paid at the moment.
     RevivesCancelledOrder,
     LimitRace,
+    /// Each confirmation of a paid order charges again.
+    ChargesEachConfirmation,
+    /// A repeated purchase gets another order, which no confirmation fulfils.
+    OrdersAgain,
 }
 
 /// The ways in which correct shops differ.
@@ -54,6 +61,15 @@ pub(super) struct Spec {
     pub(super) cancels_unpaid: bool,
     pub(super) expires: bool,
     pub(super) counts_holds: bool,
+    pub(super) has_carts: bool,
+    /// The status of the confirmation that fulfils the first order.
+    pub(super) first_fulfilment_status: u16,
+    /// Each released seat goes to an earlier buyer who got "sold out".
+    pub(super) has_waiting_list: bool,
+    /// A released seat comes back only after this many buyers have got "sold out".
+    pub(super) release_lag: usize,
+    /// A late payment gets a seat that is free.
+    pub(super) reseats_late_payment: bool,
 }
 
 pub(super) const RIGHT: Spec = Spec {
@@ -66,13 +82,18 @@ pub(super) const RIGHT: Spec = Spec {
     cancels_unpaid: true,
     expires: true,
     counts_holds: false,
+    has_carts: false,
+    first_fulfilment_status: 200,
+    has_waiting_list: false,
+    release_lag: 0,
+    reseats_late_payment: false,
 };
 
 pub(super) struct Shop {
     pub(super) origin: String,
     pub(super) records: Mutex<Records>,
     spec: Spec,
-    barriers: [Barrier; 3],
+    barriers: [Barrier; 4],
 }
 
 #[derive(Default)]
@@ -81,6 +102,8 @@ pub(super) struct Records {
     /// Each key's order, and how many requests have had it.
     keys: HashMap<String, (usize, usize)>,
     taken: isize,
+    /// The seats that are on their way back, and how many more rejections they wait for.
+    lagging: (isize, usize),
     tickets: usize,
     charges: usize,
     /// The path and the headers of each confirmation and cancellation.
@@ -90,6 +113,7 @@ pub(super) struct Records {
 
 struct Order {
     buyer: usize,
+    quantity: usize,
     status: Status,
     was_fulfilled: bool,
     placed_at: Instant,
@@ -114,7 +138,7 @@ impl Shop {
     pub(super) async fn start(spec: Spec) -> Arc<Self> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let origin = format!("http://{}", listener.local_addr().unwrap());
-        let barriers = [4, 4, LIMIT + 2].map(Barrier::new);
+        let barriers = [4, 4, LIMIT + 2, 2].map(Barrier::new);
         let shop = Arc::new(Self { origin, records: Mutex::default(), spec, barriers });
         type Shared = State<Arc<Shop>>;
         let webhook = async |State(shop): Shared, headers, body: String| {
@@ -124,8 +148,8 @@ impl Shop {
         let routes = axum::Router::new()
             .route(
                 "/orders/{buyer}",
-                post(async |State(shop): Shared, Path(buyer), headers, _: String| {
-                    shop.buy(buyer, headers).await
+                post(async |State(shop): Shared, Path(buyer), headers, body: String| {
+                    shop.buy(buyer, body.parse().unwrap_or(1), headers).await
                 }),
             )
             .route("/webhook", post(webhook))
@@ -160,7 +184,7 @@ impl Shop {
         json!({ "tickets": tickets, "charges": records.charges }).to_string()
     }
 
-    async fn buy(&self, buyer: usize, headers: HeaderMap) -> Reply {
+    async fn buy(&self, buyer: usize, quantity: usize, headers: HeaderMap) -> Reply {
         let key = headers["idempotency-key"].to_str().unwrap();
         let holds_of_buyer = || {
             let records = self.records.lock().unwrap();
@@ -171,13 +195,13 @@ impl Shop {
                 .count()
         };
         let mut holds = holds_of_buyer();
-        if self.has(Fault::LimitRace) && buyer == WITH_TABS {
+        if self.has(Fault::LimitRace) && buyer == WITH_TABS + usize::from(self.spec.has_carts) {
             self.barriers[2].wait().await;
         } else {
             holds = holds_of_buyer();
         }
 
-        let (id, copy) = match self.place(buyer, key, holds) {
+        let (id, copy) = match self.place(buyer, quantity, key, holds) {
             Ok(placed) => placed,
             Err(why) => return reply(self.spec.refusal, json!({ "error": why })),
         };
@@ -185,17 +209,24 @@ impl Shop {
             tokio::time::sleep(PURCHASE_TIME).await;
         }
         // The id needs escaping, both in a URL and in JSON.
-        reply(200, json!({ "order": { "id": format!("o/\"{}", 700 + id) } }))
+        reply(200, json!({ "order": { "id": format!("o/\"{}", 700 + id), "quantity": quantity } }))
     }
 
     /// Returns the order, and the number of this request among those with its key.
-    fn place(&self, buyer: usize, key: &str, holds: usize) -> Result<(usize, usize), &'static str> {
+    fn place(
+        &self,
+        buyer: usize,
+        quantity: usize,
+        key: &str,
+        holds: usize,
+    ) -> Result<(usize, usize), &'static str> {
         let records = &mut *self.records.lock().unwrap();
         records.highest_buyer = records.highest_buyer.max(buyer);
-        for order in &mut records.orders {
+        for id in 0..records.orders.len() {
+            let order = &records.orders[id];
             if self.spec.expires && order.status == Status::Held && order.placed_at.elapsed() >= HOLD {
-                order.status = Status::Released;
-                records.taken -= if self.has(Fault::ExpiresTwice) { 2 } else { 1 };
+                (0..if self.has(Fault::ExpiresTwice) { 2 } else { 1 })
+                    .for_each(|_| self.release(records, id));
             }
         }
 
@@ -205,6 +236,10 @@ impl Shop {
             copy = *copies;
             let is_in_gap = copy == 3 && records.orders[*id].confirmations == 0;
             records.charges += usize::from(is_in_gap && self.has(Fault::ChargesThirdClick));
+            if self.has(Fault::OrdersAgain) && records.taken < self.spec.seats as isize {
+                records.orders.push(Order { status: Status::Released, ..records.orders[*id] });
+                return Ok((records.orders.len() - 1, copy));
+            }
             if !(is_in_gap && self.has(Fault::SellsToThirdClick)) {
                 return Ok((*id, copy));
             }
@@ -212,13 +247,18 @@ impl Shop {
         if holds >= LIMIT {
             return Err("you have reached the limit");
         }
-        if records.taken >= self.spec.seats as isize {
+        if !self.has_seats(records, quantity) {
+            records.lagging.1 = records.lagging.1.saturating_sub(1);
+            if records.lagging.1 == 0 {
+                records.taken -= mem::take(&mut records.lagging.0);
+            }
             return Err("sold out");
         }
-        records.taken += 1;
+        records.taken += quantity as isize;
         let placed_at = Instant::now();
         records.orders.push(Order {
             buyer,
+            quantity,
             status: Status::Held,
             was_fulfilled: false,
             placed_at,
@@ -230,6 +270,21 @@ impl Shop {
         Ok((id, copy))
     }
 
+    fn has_seats(&self, records: &Records, quantity: usize) -> bool {
+        records.taken + quantity as isize <= self.spec.seats as isize
+    }
+
+    fn release(&self, records: &mut Records, id: usize) {
+        let order = &mut records.orders[id];
+        order.status = Status::Released;
+        match (self.spec.release_lag, records.lagging) {
+            _ if self.spec.has_waiting_list => records.tickets += order.quantity,
+            (0, _) => records.taken -= order.quantity as isize,
+            (lag, (0, _)) => records.lagging = (order.quantity as isize, lag),
+            _ => records.lagging.0 += order.quantity as isize,
+        }
+    }
+
     /// Logs a request, and returns its order's index.
     fn receive(&self, path: &str, id: &str, headers: HeaderMap) -> usize {
         self.records.lock().unwrap().follow_ups.push((path.to_owned(), headers));
@@ -238,30 +293,40 @@ impl Shop {
 
     async fn confirm(&self, path: &str, id: &str, headers: HeaderMap) -> Reply {
         let id = self.receive(path, id, headers);
-        let (status, is_racing) = {
+        let (status, earlier_buyers, number) = {
             let order = &mut self.records.lock().unwrap().orders[id];
             order.confirmations += 1;
-            (order.status, order.buyer == CONFIRMED_TWICE && order.confirmations <= 4)
+            let first = CONFIRMED_TWICE + usize::from(self.spec.has_carts);
+            (order.status, order.buyer.checked_sub(first), order.confirmations)
         };
-        if is_racing && self.has(Fault::ConfirmationRace) {
-            self.barriers[0].wait().await;
+        match (self.spec.fault, earlier_buyers, number, path) {
+            (Some(Fault::ConfirmationRace), Some(0), ..=4, _) => _ = self.barriers[0].wait().await,
+            (Some(Fault::ReturnPageRace), Some(1), ..=2, "/thanks") => _ = self.barriers[3].wait().await,
+            _ => {}
         }
 
         let records = &mut *self.records.lock().unwrap();
+        let Order { quantity, was_fulfilled, .. } = records.orders[id];
+        let is_reseated = self.spec.reseats_late_payment
+            && status == Status::Released
+            && !was_fulfilled
+            && self.has_seats(records, quantity);
+        records.taken += if is_reseated { quantity as isize } else { 0 };
+        records.charges += usize::from(status == Status::Paid && self.has(Fault::ChargesEachConfirmation));
         let order = &mut records.orders[id];
         let fulfils = match self.spec.fault {
             Some(Fault::ReturnPageFulfils) if path == "/thanks" => status != Status::Released,
             Some(Fault::FulfilsLatePayment) => !order.was_fulfilled,
             Some(Fault::RevivesCancelledOrder) => status != Status::Paid,
-            _ => status == Status::Held,
+            _ => status == Status::Held || is_reseated,
         };
         if !fulfils {
             return reply(self.spec.repeat_status, json!({ "ignored": true }));
         }
-        records.tickets += 1;
+        records.tickets += quantity;
         records.charges += usize::from(!order.was_fulfilled);
         (order.status, order.was_fulfilled) = (Status::Paid, true);
-        reply(200, json!({ "received": true }))
+        reply(if id == 0 { self.spec.first_fulfilment_status } else { 200 }, json!({ "received": true }))
     }
 
     async fn cancel(&self, id: &str, headers: HeaderMap) -> Reply {
@@ -285,8 +350,10 @@ impl Shop {
         }
         let order = &mut records.orders[id];
         records.tickets -= usize::from(order.status == Status::Paid && !self.spec.counts_cancelled);
-        records.taken -= isize::from(self.spec.resells_cancelled);
         order.status = Status::Released;
+        if self.spec.resells_cancelled {
+            self.release(records, id);
+        }
         reply(200, json!({ "cancelled": true }))
     }
 }

@@ -35,6 +35,8 @@ pub(super) enum Flow {
     CaptureBesideResponse,
     /// It responds with 202, and then charges.
     ChargeAfterResponse,
+    /// It only reserves the seat, and charges in `POST /pay/{key}`.
+    ChargeInConfirmation,
     /// Four calls come before the charge.
     FiveCalls,
     /// It does not use the proxy.
@@ -182,6 +184,7 @@ impl Shop {
                 "/buy",
                 post(async |shop, headers, body| handle_purchase(shop, Path(0), headers, body).await),
             )
+            .route("/pay/{key}", post(handle_confirmation))
             .route("/tickets", read(|records| records.paid.len().to_string()))
             .route("/health", get(async || ()))
             .route("/reset", post(handle_reset));
@@ -377,6 +380,8 @@ async fn handle_purchase(
             }
         });
         202
+    } else if shop.spec.flow == Flow::ChargeInConfirmation {
+        201
     } else {
         shop.finish(&key, &order).await
     };
@@ -431,6 +436,11 @@ fn reply_to_call(shop: &Shop, uri: &Uri, headers: &HeaderMap, body: &str) -> (St
     let reply = if is_declined_in_body { (StatusCode::OK, "declined".to_owned()) } else { reply };
     records.replies.extend(key.map(|key| (key, reply.clone())));
     reply
+}
+
+async fn handle_confirmation(State(shop): State<Arc<Shop>>, Path(key): Path<String>) -> StatusCode {
+    let order = Arc::clone(&shop.records.lock().unwrap().orders[&key]);
+    StatusCode::from_u16(shop.finish(&key, &order).await).unwrap()
 }
 
 async fn handle_reset(State(shop): State<Arc<Shop>>) {
