@@ -105,22 +105,20 @@ class Checkout(Shop):
 
     def handle(self, request, body):
         url = urlsplit(request.path)
-        match url.path.split("/")[1:]:
-            case ["orders"]:
-                order = json.loads(body)
-                return self.order(str(order["buyer"]), request.headers["Idempotency-Key"], order["quantity"])
-            case ["webhook"]:
-                stripe.WebhookSignature.verify_header(
-                    body.decode(), request.headers["Stripe-Signature"], SECRET, 300
-                )
-                return self.fulfil(json.loads(body)["data"]["object"])
-            case ["thanks"]:
-                [intent] = parse_qs(url.query)["payment_intent"]
-                return self.fulfil(self.client.v1.payment_intents.retrieve(intent))
-            case ["cancel", id]:
-                return self.cancel(id)
-            case ["delivered"]:
-                return 200, int(self.run(*self.recipe("delivered")).rows[0][0])
+        _, route, *rest = url.path.split("/")
+        if route == "orders":
+            order = json.loads(body)
+            return self.order(str(order["buyer"]), request.headers["Idempotency-Key"], order["quantity"])
+        if route == "webhook":
+            signature = request.headers["Stripe-Signature"]
+            stripe.WebhookSignature.verify_header(body.decode(), signature, SECRET, 300)
+            return self.fulfil(json.loads(body)["data"]["object"])
+        if route == "thanks":
+            [intent] = parse_qs(url.query)["payment_intent"]
+            return self.fulfil(self.client.v1.payment_intents.retrieve(intent))
+        if route == "cancel":
+            return self.cancel(*rest)
+        return 200, int(self.run(*self.recipe(route)).rows[0][0])
 
 
 @contextlib.contextmanager
