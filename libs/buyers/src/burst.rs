@@ -13,6 +13,7 @@ use ticketing_types::{Line, ProblemKind};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
+use crate::retries::Attempt;
 use crate::{Order, Phase, Plan, Progress, PurchaseResponse, Record, Shop};
 
 /// How many connections are opened in advance: enough to start the race, and few enough that a shop with a
@@ -177,24 +178,21 @@ pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Burst {
 pub(crate) struct FinishedRequest {
     pub(crate) order: Order,
     /// Which of the buyer's requests this is, from 0.
-    pub(crate) attempt: u32,
-    pub(crate) sent_at: Instant,
-    pub(crate) latency: Duration,
-    pub(crate) response: PurchaseResponse,
+    pub(crate) number: u32,
+    pub(crate) attempt: Attempt,
 }
 
 /// Runs one buyer's requests, and reports each response to the [`Progress`].
 pub(crate) type BuyerTask = Box<dyn FnOnce(Progress) -> BoxFuture<'static, Vec<FinishedRequest>> + Send>;
 
 /// Returns a buyer who sends an order once. The request is built now, so that it is ready at the start.
-pub(crate) fn single_request_buyer(shop: &Shop, order: Order, attempt: u32, timeout: Duration) -> BuyerTask {
+pub(crate) fn single_request_buyer(shop: &Shop, order: Order, number: u32, timeout: Duration) -> BuyerTask {
     let request = shop.purchase(&order, timeout);
     Box::new(move |progress| {
         Box::pin(async move {
-            let sent_at = Instant::now();
-            let response = PurchaseResponse::read(request.send().await).await;
-            progress.count_response(&response);
-            vec![FinishedRequest { order, attempt, sent_at, latency: sent_at.elapsed(), response }]
+            let attempt = Attempt::of(async { PurchaseResponse::read(request.send().await).await }).await;
+            progress.count_response(&attempt.response);
+            vec![FinishedRequest { order, number, attempt }]
         })
     })
 }
@@ -215,10 +213,11 @@ pub(crate) async fn run_simultaneously(buyers: Vec<BuyerTask>, progress: &Progre
     let requests: Vec<FinishedRequest> = tasks.join_all().await.into_iter().flatten().collect();
 
     // The times in a record are relative to the earliest request.
-    let first_sent_at = requests.iter().map(|request| request.sent_at).min().unwrap_or_else(Instant::now);
+    let first_sent_at =
+        requests.iter().map(|request| request.attempt.sent_at).min().unwrap_or_else(Instant::now);
     let mut records = Vec::with_capacity(requests.len());
-    for FinishedRequest { order, attempt, sent_at, latency, response } in requests {
-        records.push(Record::new(&order, attempt, sent_at - first_sent_at, latency, response));
+    for FinishedRequest { order, number, attempt: Attempt { sent_at, latency, response } } in requests {
+        records.push(Record::new(&order, number, sent_at - first_sent_at, latency, response));
     }
     records.sort_by_key(|record| (record.group, record.index, record.attempt));
     records

@@ -1,8 +1,8 @@
 //! [`Evidence`]: everything that the judge knows about one round (one simulated sale).
 //!
-//! A comparison's round, a sale, a k6 script and the page's round all fill in this type. It has facts only:
-//! the plan, which says what was guaranteed; what the buyers saw, and when; what the audits found; and which
-//! faults were active. In a round's *burst* the buyers purchase, and in its *storm* they send duplicate
+//! A comparison's round, a sale, a k6 script and each experiment of the page fill in this type. It has facts
+//! only: the plan, which says what was guaranteed; what the buyers saw, and when; what the audits found; and
+//! which faults were active. In a round's *burst* the buyers purchase, and in its *storm* they send duplicate
 //! requests.
 
 use std::collections::BTreeMap;
@@ -61,6 +61,13 @@ pub enum Race {
     PausedHolder {
         /// Whether another buyer got a ticket during the pause.
         was_overtaken: bool,
+    },
+    /// Two buyers, or one buyer's two clicks, run step by step.
+    Stepped {
+        /// Whether both had read the row, or queued in the lock cluster, before the first write.
+        has_competed: bool,
+        /// Whether they took a lock, but only one instance was up.
+        has_one_instance: bool,
     },
     /// The lock cluster elects a new leader during the sale.
     Election(Failover),

@@ -19,7 +19,8 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
 pub use self::timeline::{Failover, Leader, Pause};
-use crate::shop::cluster::{Cluster, FaultOwner};
+use crate::shop::FaultOwner;
+use crate::topology::ClusterView;
 use crate::{Burst, Evidence, Phase, Plan, Progress, Race, RoundReport, Shop, ShopError, judge, round};
 
 /// The seats that the plan must have.
@@ -130,7 +131,8 @@ async fn replace_leader(
     arrivals: &Arrivals,
     timeline: &mut Failover,
 ) -> Option<()> {
-    let (old_leader, old_term) = wait_for_leader(shop, LEADER_WAIT_MAX, Cluster::is_fully_connected).await?;
+    let (old_leader, old_term) =
+        wait_for_leader(shop, LEADER_WAIT_MAX, ClusterView::is_fully_connected).await?;
     shop.cut_off(old_leader, Some(fault_owner)).await.ok()?;
     timeline.cut = Some(Leader { member: old_leader, term: old_term, at_ms: arrivals.now_ms() });
     arrivals.permits.add_permits(BUYERS_PER_PHASE);
@@ -171,12 +173,12 @@ fn has_later_term(logs: &[LogTail], old_leader: u64, old_term: u64) -> bool {
 pub(crate) async fn wait_for_leader(
     shop: &Shop,
     wait_max: Duration,
-    is_ready: impl Fn(&Cluster) -> bool,
+    is_ready: impl Fn(&ClusterView) -> bool,
 ) -> Option<(u64, u64)> {
     let poll = async {
         loop {
             match shop.cluster().await.ok().filter(&is_ready) {
-                Some(Cluster { leader: Some(leader), term, .. }) => return (leader, term),
+                Some(ClusterView { leader: Some(leader), term, .. }) => return (leader, term),
                 _ => sleep(POLL_INTERVAL).await,
             }
         }
@@ -186,7 +188,7 @@ pub(crate) async fn wait_for_leader(
 
 /// Returns the leader that replaces `old_leader`, and its term.
 pub(crate) async fn wait_for_successor(shop: &Shop, old_leader: u64, old_term: u64) -> Option<(u64, u64)> {
-    let has_successor = |cluster: &Cluster| cluster.term > old_term && cluster.leader != Some(old_leader);
+    let has_successor = |cluster: &ClusterView| cluster.term > old_term && cluster.leader != Some(old_leader);
     wait_for_leader(shop, LEADER_WAIT_MAX, has_successor).await
 }
 
@@ -200,7 +202,7 @@ pub(crate) async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
         return Err(skip_error(reason));
     }
 
-    let (leader, _) = wait_for_leader(shop, ALL_CONNECTED_TIMEOUT, Cluster::is_fully_connected)
+    let (leader, _) = wait_for_leader(shop, ALL_CONNECTED_TIMEOUT, ClusterView::is_fully_connected)
         .await
         .ok_or_else(|| skip_error("a member of the lock cluster is already down or partitioned"))?;
     // A permission check: reconnecting is a no-op here, but needs the same rights as partitioning.
@@ -208,7 +210,7 @@ pub(crate) async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
 }
 
 /// Returns why the round cannot run on this cluster, or `None` if it can.
-fn unsuitable_reason(cluster: &Cluster) -> Option<&'static str> {
+fn unsuitable_reason(cluster: &ClusterView) -> Option<&'static str> {
     if cluster.voters < 3 {
         Some("this shop has no lock cluster of three or more members, so no quorum could replace the leader")
     } else if cluster.nodes.len() < cluster.voters {

@@ -16,26 +16,20 @@ use std::time::{Duration, Instant};
 
 use lock_api::{Lock, LoggedEntry};
 use reqwest::header::HeaderMap;
-use tokio::task::JoinSet;
+use service_kit::breakpoints::BreakpointSettings;
 use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
 
 use self::observations::{Election, has_acquire_since_term};
 pub use self::observations::{GrantHistory, Observations, grant_history};
 use crate::failover::{self, LEADER_WAIT_MAX, skip_error, wait_for_leader, wait_for_successor};
-use crate::paused::buy_with_retries;
-use crate::shop::cluster::{Cluster, FaultOwner};
+use crate::retries::buy_and_record;
+use crate::shop::FaultOwner;
 use crate::stepper::POLL_INTERVAL;
-use crate::{
-    Burst, Evidence, Plan, Progress, Race, Record, RoundReport, Shop, ShopError, Stepper, Stop, judge,
-};
+use crate::topology::ClusterView;
+use crate::{Burst, Evidence, Plan, Progress, Race, Record, RoundReport, Shop, ShopError, Stepper, judge};
 
-/// The shop chooses each rival's instance, so several may be needed until one reaches another instance.
-const RIVALS_MAX: u32 = 8;
-/// How long a rival gets to appear in the lock's queue before the next one is sent.
-const RIVAL_INTERVAL: Duration = Duration::from_millis(500);
-/// The interval between rivals after the election, when an instance must first find the new leader.
-const RIVAL_INTERVAL_AFTER_ELECTION: Duration = Duration::from_secs(2);
-/// How long the rivals get to reach a leader, or to buy the seat once the holder has lost its lock.
+/// How long the rival gets to reach a leader, or to buy the seat once the holder has lost its lock.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs and judges the round. The plan has one seat.
@@ -51,34 +45,29 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
 
     // Stop the holder after it has read the stock.
     let started_at = Instant::now();
-    let request = |headers| {
-        buy_with_retries(shop.clone(), plan.burst_order(0), headers, plan.request_timeout, started_at)
+    let buy = |buyer: u8, headers| {
+        let order = plan.burst_order(buyer.into()).at_instance(buyer);
+        buy_and_record(shop.clone(), order, headers, plan.request_timeout, started_at)
     };
-    let holder = Stepper::start(shop, Stop::KeepingLock("read"), request).await.map_err(into_skip_reason)?;
+    let holder = Stepper::start(shop, "inventory", BreakpointSettings::at("read"), |headers| buy(0, headers));
+    let holder = holder.await.map_err(into_skip_reason)?;
     // The purchase's timeout limits this wait.
     holder.wait(Duration::MAX).await?;
 
+    // On the holder's instance, the rival would wait in a local queue, which the election cannot affect.
+    let rival = AbortOnDropHandle::new(tokio::spawn(buy(1, HeaderMap::new())));
     let lock_name = format!("event/{}", plan.event_id(0));
-    let observed = Observations { lock_name, ..Observations::default() };
-    let mut round = Round {
-        shop,
-        plan,
-        started_at,
-        rivals: JoinSet::new(),
-        rivals_sent: 0,
-        records: Vec::new(),
-        observed,
-    };
+    let mut round = Round { shop, rival, observed: Observations { lock_name, ..Observations::default() } };
     // If a step does not succeed, the purchases still finish. The verdict names what is missing.
     if round.hold_across_election(&fault_owner).await.is_none() {
-        // A rival may have been granted the held lock. Read the log now, while it still shows both grants.
+        // The rival may have been granted the held lock. Read the log now, while it still shows both grants.
         round.observed.log = round.read_newest_log().await;
     }
 
     // Let all purchases finish, and then end the partition.
-    let Round { rivals, mut records, observed, .. } = round;
-    records.extend(holder.finish().await?);
-    records.extend(rivals.join_all().await.into_iter().flatten());
+    let Round { rival, observed, .. } = round;
+    let mut records = holder.finish().await?;
+    records.extend(rival.await.expect("a buyer does not panic"));
     if let Some(member) = observed.old_leader {
         // If this fails, dropping the owner still makes the shop end the partition.
         let _ = shop.reconnect(member).await;
@@ -92,45 +81,38 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
 /// The part of the round during which the holder waits at its breakpoint.
 struct Round<'a> {
     shop: &'a Shop,
-    plan: &'a Plan,
-    /// The time origin of the records.
-    started_at: Instant,
-    rivals: JoinSet<Vec<Record>>,
-    rivals_sent: u32,
-    /// The requests of the rivals that have finished.
-    records: Vec<Record>,
+    rival: AbortOnDropHandle<Vec<Record>>,
     observed: Observations,
 }
 
 impl Round<'_> {
     /// Records each step that succeeds, and stops at the first that does not.
     async fn hold_across_election(&mut self, fault_owner: &FaultOwner) -> Option<()> {
-        // 1. Note the holder, and queue a rival behind it.
+        // 1. Note the holder, and wait until the rival has queued behind it.
         let holder = self.read_lock().await?.holder?;
         let token = holder.fencing_token;
         self.observed.holder = Some(holder);
-        self.observed.rival_instance = Some(self.queue_rival().await?);
+        self.observed.rival_instance = Some(self.wait_for_rival().await?);
 
         // 2. Partition the leader, and wait for its successor.
         let (old_leader, old_term) =
-            wait_for_leader(self.shop, LEADER_WAIT_MAX, Cluster::is_fully_connected).await?;
+            wait_for_leader(self.shop, LEADER_WAIT_MAX, ClusterView::is_fully_connected).await?;
         self.shop.cut_off(old_leader, Some(fault_owner)).await.ok()?;
         self.observed.old_leader = Some(old_leader);
         let (leader, term) = wait_for_successor(self.shop, old_leader, old_term).await?;
         let election = Election { leader, term };
         self.observed.election = Some(election);
 
-        // 3. Let the new leader decide about a rival: it must queue the request, not grant it.
+        // 3. Let the new leader decide about the rival: it must queue the request, not grant it.
         self.challenge_holder(token, election).await;
         Some(())
     }
 
-    /// Waits until a rival has queued at the new leader, a rival has finished, or [`RIVAL_TIMEOUT`] passes.
+    /// Waits until the rival has queued at the new leader or has finished, or [`RIVAL_TIMEOUT`] passes.
     async fn challenge_holder(&mut self, token: u64, Election { leader, term }: Election) {
         let deadline = Instant::now() + RIVAL_TIMEOUT;
-        let mut next_rival_at = Instant::now() + RIVAL_INTERVAL_AFTER_ELECTION;
         loop {
-            let is_last_poll = self.has_rival_finished() || Instant::now() >= deadline;
+            let is_last_poll = self.rival.is_finished() || Instant::now() >= deadline;
 
             // The lock is read after the log, so it reflects every request that the log shows.
             self.observed.log = self.read_log(leader).await;
@@ -146,51 +128,20 @@ impl Round<'_> {
             if (is_held && is_rival_queued) || is_last_poll {
                 return;
             }
-
-            // During a slow election the rival gets 503, and its retry may reach the holder's instance,
-            // which queues it locally. So keep sending rivals.
-            if Instant::now() >= next_rival_at {
-                self.send_rival();
-                next_rival_at = Instant::now() + RIVAL_INTERVAL_AFTER_ELECTION;
-            }
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Sends rivals until one waits in the lock cluster, and returns its instance. A rival on the holder's
-    /// instance waits in that instance's own queue, where the election cannot affect it.
-    async fn queue_rival(&mut self) -> Option<String> {
-        for index in 1..=RIVALS_MAX {
-            self.send_rival();
-            let wait_max = if index < RIVALS_MAX { RIVAL_INTERVAL } else { RIVAL_TIMEOUT };
-            let deadline = Instant::now() + wait_max;
-            while Instant::now() < deadline {
-                sleep(POLL_INTERVAL).await;
-                if let Some(waiter) = self.read_lock().await?.waiters.pop() {
-                    return Some(waiter.label);
-                }
-                if self.has_rival_finished() {
-                    return None;
-                }
+    /// Returns the rival's instance, once it waits in the lock cluster.
+    async fn wait_for_rival(&self) -> Option<String> {
+        let deadline = Instant::now() + RIVAL_TIMEOUT;
+        while Instant::now() < deadline && !self.rival.is_finished() {
+            sleep(POLL_INTERVAL).await;
+            if let Some(waiter) = self.read_lock().await?.waiters.pop() {
+                return Some(waiter.label);
             }
         }
         None
-    }
-
-    fn send_rival(&mut self) {
-        self.rivals_sent += 1;
-        let order = self.plan.burst_order(self.rivals_sent);
-        let timeout = self.plan.request_timeout;
-        let purchase = buy_with_retries(self.shop.clone(), order, HeaderMap::new(), timeout, self.started_at);
-        self.rivals.spawn(purchase);
-    }
-
-    /// Collects the records of finished rivals, and returns whether any rival has finished so far.
-    fn has_rival_finished(&mut self) -> bool {
-        while let Some(records) = self.rivals.try_join_next() {
-            self.records.extend(records.expect("a buyer does not panic"));
-        }
-        !self.records.is_empty()
     }
 
     /// Reads the event's lock. The read is linearizable, so a partitioned leader cannot serve it.

@@ -1,4 +1,5 @@
-//! The judge: gives every verdict of the load test, from [`Evidence`](crate::Evidence) alone and without I/O.
+//! The judge: gives every verdict of the load test, the page and the labs, from [`Evidence`](crate::Evidence)
+//! alone and without I/O.
 //!
 //! ```text
 //! Evidence ─▶ round ─▶ RoundReport ─▶ sides ─▶ SideReport ─▶ run ─▶ verdict and exit status

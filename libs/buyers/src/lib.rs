@@ -20,9 +20,9 @@
 //! The same seed creates the same buyers. Which of them wins the race depends on the machine.
 //!
 //! `loadtest` sends the burst with the goose load testing library, by passing a function to [`round::play`].
-//! [`paused`] is a round of two buyers in a fixed order. Two rounds partition the lock cluster's leader:
-//! [`failover`] during a sale, and [`held_lock`] while one buyer holds the lock. A [`Stepper`] stops a
-//! purchase between two of its steps.
+//! A [`scene`] runs two purchases step by step, and [`paused`] is a round of one such scene. Two rounds
+//! partition the lock cluster's leader: [`failover`] during a sale, and [`held_lock`] while one buyer holds
+//! the lock. A [`Stepper`] stops a purchase between two of its steps.
 
 mod account;
 pub mod burst;
@@ -37,12 +37,15 @@ pub mod plan;
 pub mod progress;
 pub mod report;
 pub mod response;
+mod retries;
 pub mod round;
+pub mod scene;
 pub mod shop;
 pub mod stats;
 mod stepper;
 pub mod storm;
 mod tether;
+pub mod topology;
 
 pub use account::Account;
 pub use burst::{Burst, Request};
@@ -55,5 +58,5 @@ pub use progress::{Phase, Progress, RoundProgress};
 pub use report::{Medians, RoundReport, SideReport, StormReport};
 pub use response::{PurchaseResponse, Record};
 pub use shop::{Shop, ShopError};
-pub use stepper::{Stepper, Stop};
+pub use stepper::{Services, Stepper};
 pub use tether::Tether;

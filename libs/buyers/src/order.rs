@@ -1,9 +1,10 @@
 //! Builds one buyer's purchase request. Every retry uses the same idempotency key.
 
 use reqwest::RequestBuilder;
+use reqwest::header::{HeaderMap, HeaderName};
 use ticketing_types::checkout::BuyTickets;
 use ticketing_types::{
-    Buyer, Card, Cart, ChargeStrategy, FaultSpec, Line, PaymentKey, Quantity, Strategy, header,
+    Buyer, CallContext, Card, Cart, ChargeStrategy, FaultSpec, Line, PaymentKey, Quantity, Strategy, header,
 };
 
 /// One buyer's purchase request, with the strategies that the services should use for it.
@@ -29,6 +30,8 @@ pub struct Order {
     pub payment_key: Option<PaymentKey>,
     /// A fault to inject.
     pub fault: Option<FaultSpec>,
+    /// Which of each service's instances gets it. Only the presenter may choose that.
+    pub instance_index: Option<u8>,
 }
 
 impl Order {
@@ -42,21 +45,37 @@ impl Order {
         Self { items: Cart::try_from(vec![line]).expect("one line"), ..self }
     }
 
-    /// Adds body and headers to a `POST` to [`Order::PATH`].
-    pub fn apply(&self, mut request: RequestBuilder) -> RequestBuilder {
-        request = request.header(header::IDEMPOTENCY_KEY, &self.idempotency_key);
-        request = request.header(header::LOCK_STRATEGY, self.strategy.name());
-        if let Some(strategy) = self.charge_strategy {
-            request = request.header(header::CHARGE_STRATEGY, strategy.name());
-        }
-        if let Some(key) = self.payment_key {
-            request = request.header(header::PAYMENT_KEY, key.name());
-        }
-        if let Some(fault) = &self.fault {
-            request = request.header(header::FAULT, fault.to_string());
-        }
+    /// Returns this order for one instance of each service. Orders with the indexes 0 and 1 meet only in the
+    /// database and in the lock cluster, if two instances are up.
+    #[must_use]
+    pub fn at_instance(self, index: u8) -> Self {
+        Self { instance_index: Some(index), ..self }
+    }
 
-        let body = BuyTickets { buyer: self.buyer.clone(), items: self.items.clone(), card: self.card };
-        request.json(&body)
+    /// Adds body and headers to a `POST` to [`Order::PATH`].
+    pub fn apply(&self, request: RequestBuilder) -> RequestBuilder {
+        request.headers(self.headers()).json(&self.body())
+    }
+
+    /// Returns the request's headers.
+    pub fn headers(&self) -> HeaderMap {
+        let mut context = CallContext {
+            charge_strategy: self.charge_strategy,
+            payment_key: self.payment_key,
+            instance_index: self.instance_index,
+            ..CallContext::with_strategy(self.strategy)
+        };
+        context.fault.spec.clone_from(&self.fault);
+        let mut headers = HeaderMap::from(&context);
+        // The shop explains a missing key.
+        headers.extend(
+            self.idempotency_key.parse().map(|key| (HeaderName::from_static(header::IDEMPOTENCY_KEY), key)),
+        );
+        headers
+    }
+
+    /// Returns the request's body.
+    pub fn body(&self) -> BuyTickets {
+        BuyTickets { buyer: self.buyer.clone(), items: self.items.clone(), card: self.card }
     }
 }

@@ -11,7 +11,7 @@ use ticketing_types::{
     Buyer, Card, Cart, ChargeStrategy, Effect, EventId, FaultSpec, Line, PaymentKey, Quantity, Strategy,
 };
 
-use crate::Order;
+use crate::{Order, Race};
 
 /// How many copies of its purchase a "triple" buyer of the retry storm sends.
 pub(crate) const REQUESTS_PER_TRIPLE: u32 = 3;
@@ -74,6 +74,10 @@ pub struct Plan {
     pub charge_strategy: Option<ChargeStrategy>,
     /// Whether billing's retries reuse their idempotency key at the payment gateway. `None`: they do.
     pub payment_key: Option<PaymentKey>,
+    /// The id of the burst's only event. `None`: the ids follow from the run and the seed.
+    pub event: Option<EventId>,
+    /// What the events' names call the experiment. `None`: it follows from the race.
+    pub scenario: Option<&'static str>,
     /// The number of events in the burst. Buyer `n` wants a ticket for event `n mod events`.
     pub events: u32,
     /// Seats of each event.
@@ -105,6 +109,8 @@ impl Plan {
             strategy,
             charge_strategy: None,
             payment_key: None,
+            event: None,
+            scenario: None,
             events: 1,
             capacity: 100,
             buyers: 1000,
@@ -127,9 +133,24 @@ impl Plan {
         self.payment_key.unwrap_or(self.strategy.default_payment_key())
     }
 
+    /// Names the experiment. The page's `labels.js` has a title for each name.
+    pub fn scenario(&self) -> &'static str {
+        self.scenario.unwrap_or_else(|| match Race::of(self) {
+            Race::DoubleClick => "double-click",
+            Race::DuplicatePayment => "delivered-twice",
+            Race::LostReply => "lost-reply",
+            _ => "sale",
+        })
+    }
+
+    /// Lists the protections, as an event's name has them after the scenario.
+    pub fn protections(&self) -> String {
+        format!("seats={} charges={} keys={}", self.strategy, self.charge_strategy(), self.payment_key())
+    }
+
     /// Returns the event that this burst buyer wants a ticket for.
     pub fn event_id(&self, buyer: u32) -> EventId {
-        self.prefixed_event_id(&format!("round{}", buyer % self.events))
+        self.event.clone().unwrap_or_else(|| self.prefixed_event_id(&format!("round{}", buyer % self.events)))
     }
 
     /// All events of the burst.
@@ -204,6 +225,7 @@ impl Plan {
             charge_strategy: self.charge_strategy,
             payment_key: self.payment_key,
             fault: self.fault.clone(),
+            instance_index: None,
         }
     }
 }

@@ -8,6 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reqwest::StatusCode;
+use reqwest::header::HeaderMap;
 use serde::Deserialize;
 use service_kit::file::KIB;
 use service_kit::response_body::{self, BodyError, TooLarge};
@@ -19,8 +21,6 @@ use crate::Order;
 
 /// The pause before a retry if `Retry-After` is missing or 0.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
-/// The longest pause before a retry that is meant to race with other requests.
-const RACING_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The parsed response to one purchase request, or its transport error.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -82,17 +82,21 @@ impl PurchaseResponse {
             Err(error) => return Self::from_transport_error(&error),
         };
 
-        let status = response.status().as_u16();
-        let header_text = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
-        let replayed = header_text(header::IDEMPOTENT_REPLAYED) == Some("true");
-        let retry_after_s = header_text("retry-after").and_then(|value| value.trim().parse().ok());
-
+        let (status, headers) = (response.status(), response.headers().clone());
         match response_body::read(response, Self::LEN_MAX).await {
-            Ok(body) => Self::parse(status, replayed, retry_after_s, &body),
+            Ok(body) => Self::from_parts(status, &headers, &body),
             Err(BodyError::Transport(error)) => Self::from_transport_error(&error),
             // Without a status, it counts as an unknown outcome.
             Err(BodyError::TooLarge(_)) => Self { slug: Some(Self::TOO_LARGE.to_owned()), ..Self::default() },
         }
+    }
+
+    /// Parses a response that has been read.
+    pub fn from_parts(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Self {
+        let header_text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+        let replayed = header_text(header::IDEMPOTENT_REPLAYED) == Some("true");
+        let retry_after_s = header_text("retry-after").and_then(|value| value.trim().parse().ok());
+        Self::parse(status.as_u16(), replayed, retry_after_s, body)
     }
 
     /// Parses a response body. If it is neither a purchase nor a problem, the body's fields stay empty.
@@ -161,11 +165,6 @@ impl PurchaseResponse {
         }
         let pause = Duration::from_secs(self.retry_after_s.unwrap_or(0)).max(RETRY_PAUSE_MIN);
         Some(pause.min(budget_left))
-    }
-
-    /// Returns a pause of at most a second, for an experiment whose retries must overlap with other work.
-    pub(crate) fn retry_pause(&self) -> Option<Duration> {
-        self.retry_pause_within(RACING_PAUSE_MAX)
     }
 
     /// Returns the kind of a problem response. A transport error has none.
@@ -293,7 +292,6 @@ mod tests {
         assert_eq!(overloaded.retry_pause_within(seconds(60)), Some(seconds(25)));
         assert_eq!(overloaded.retry_pause_within(seconds(10)), Some(seconds(10)));
         assert_eq!(overloaded.retry_pause_within(Duration::ZERO), None);
-        assert_eq!(overloaded.retry_pause(), Some(seconds(1)));
 
         assert_eq!(PurchaseResponse::default().retry_pause_within(seconds(60)), Some(RETRY_PAUSE_MIN));
         assert_eq!(problem(409, "sold-out", Some(25)).retry_pause_within(seconds(60)), None);
@@ -313,7 +311,7 @@ mod tests {
         let response = PurchaseResponse::read(request.send().await).await;
         assert_eq!(response.label(), "response-too-large");
         assert!(response.is_silent() && !response.is_final());
-        assert_eq!(response.retry_pause(), None);
+        assert_eq!(response.retry_pause_within(Duration::MAX), None);
     }
 
     #[tokio::test]

@@ -27,7 +27,9 @@ use tower::util::MapFutureLayer;
 use self::accept_queue::AcceptQueue;
 pub use self::cluster::FaultOwner;
 pub use self::faults::{Fault, Rule};
-use crate::{LockCounters, Order, Plan, PurchaseResponse, Race};
+use crate::retries::retry;
+use crate::topology::Topology;
+use crate::{LockCounters, Order, Plan, PurchaseResponse};
 
 /// Timeout of a request that is not a purchase.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -193,51 +195,37 @@ impl Shop {
         self.create_event(&plan.probe_event_id(), "Probe", 1).await?;
 
         let what = "the purchase that tests the strategy";
-        let deadline = Instant::now() + self.retry_budget;
-        loop {
-            let response = self.buy(&order, plan.request_timeout).await;
-            if let Some(limit) = response.too_large() {
-                return Err(ShopError::TooLarge { what, base: without_password(&self.base), limit });
-            }
-            let detail = match response.status {
-                Some(202) => "the shop started it, but did not finish it".to_owned(),
-                _ => response.detail.clone().unwrap_or_else(|| response.label()),
-            };
-            if let Some(ProblemKind::StrategyUnavailable | ProblemKind::FaultsDisabled) =
-                response.problem_kind()
-            {
-                return Err(ShopError::StrategyUnavailable { detail });
-            }
-            if response.is_final() {
-                return Ok(());
-            }
+        let is_unavailable = |_, response: &PurchaseResponse| {
+            matches!(
+                response.problem_kind(),
+                Some(ProblemKind::StrategyUnavailable | ProblemKind::FaultsDisabled)
+            )
+        };
+        let send = |_| self.buy(&order, plan.request_timeout);
+        let mut attempts = retry(self.retry_budget, Duration::MAX, is_unavailable, send).await;
+        let response = attempts.pop().expect("there is an attempt").response;
 
-            let budget_left = deadline.saturating_duration_since(Instant::now());
-            let Some(pause) = response.retry_pause_within(budget_left) else {
-                let status = response.status.unwrap_or(0);
-                return Err(ShopError::Rejected { what, status, detail });
-            };
-            tokio::time::sleep(pause).await;
+        let detail = match response.status {
+            Some(202) => "the shop started it, but did not finish it".to_owned(),
+            _ => response.detail.clone().unwrap_or_else(|| response.label()),
+        };
+        match response.too_large() {
+            Some(limit) => Err(ShopError::TooLarge { what, base: without_password(&self.base), limit }),
+            None if is_unavailable(0, &response) => Err(ShopError::StrategyUnavailable { detail }),
+            None if response.is_final() => Ok(()),
+            None => Err(ShopError::Rejected { what, status: response.status.unwrap_or(0), detail }),
         }
     }
 
     /// Creates the events of a round. Their names state the plan's protections, so orders must use those.
     pub async fn prepare(&self, plan: &Plan) -> Result<(), ShopError> {
-        let scenario = match Race::of(plan) {
-            Race::DoubleClick => "double-click",
-            Race::DuplicatePayment => "delivered-twice",
-            Race::LostReply => "lost-reply",
-            _ => "sale",
-        };
-        self.prepare_as(scenario, plan).await
+        self.prepare_as(plan.scenario(), plan).await
     }
 
     /// Creates the events, with the scenario and the protections in their names. The page's `labels.js` turns
     /// those into titles. A name has at most 130 of the 200 bytes allowed.
     pub(crate) async fn prepare_as(&self, scenario: &str, plan: &Plan) -> Result<(), ShopError> {
-        let Plan { seed, strategy, run, .. } = plan;
-        let protections =
-            format!("seats={strategy} charges={} keys={}", plan.charge_strategy(), plan.payment_key());
+        let (Plan { seed, strategy, run, .. }, protections) = (plan, plan.protections());
         let name = format!("Round {seed} {strategy} {run}: {scenario} {protections}");
         for event in plan.event_ids() {
             self.create_event(&event, &name, plan.capacity).await?;
@@ -283,7 +271,7 @@ impl Shop {
     }
 
     /// Reads a purchase.
-    pub(crate) async fn purchase_view(&self, id: &PurchaseId) -> Result<PurchaseView, ShopError> {
+    pub async fn purchase_view(&self, id: &PurchaseId) -> Result<PurchaseView, ShopError> {
         self.get("reading a purchase", &format!("/v1/purchases/{id}")).await
     }
 
@@ -326,13 +314,13 @@ impl Shop {
     }
 
     /// Returns the services and the members of the lock cluster, as the box office last saw them.
-    pub async fn topology(&self) -> Result<Value, ShopError> {
+    pub async fn topology(&self) -> Result<Topology, ShopError> {
         self.get("reading the instances", "/v1/topology").await
     }
 
     /// Returns the URLs of the instances of a service.
     pub async fn instances(&self, service: &str) -> Result<Vec<String>, ShopError> {
-        Ok(instance_urls(&self.topology().await?, service))
+        Ok(self.topology().await?.urls_of(service))
     }
 
     /// Scrapes the metrics of all reachable instances that take locks.
@@ -340,7 +328,7 @@ impl Shop {
         let topology = self.topology().await.unwrap_or_default();
         let mut scrapes = Vec::new();
         for service in LockCounters::SERVICES {
-            for url in instance_urls(&topology, service) {
+            for url in topology.urls_of(service) {
                 scrapes.push(async move {
                     let metrics = self.metrics(&url).await.ok();
                     ((service, url), metrics)
@@ -423,15 +411,6 @@ impl Shop {
         }
         Err(ShopError::Rejected { what, status: status.as_u16(), detail })
     }
-}
-
-/// Extracts a service's instance URLs from the response of [`Shop::topology`].
-fn instance_urls(topology: &Value, service: &str) -> Vec<String> {
-    let mut services = topology["services"].as_array().into_iter().flatten();
-    let Some(entry) = services.find(|entry| entry["name"] == service) else { return Vec::new() };
-
-    let instances = entry["instances"].as_array().into_iter().flatten();
-    instances.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect()
 }
 
 /// Whether an error response has the shop's format, or could come from a proxy in front of the shop.

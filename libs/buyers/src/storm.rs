@@ -9,10 +9,11 @@
 //! marked `Idempotent-Replayed: true`.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::burst::{BuyerTask, FinishedRequest, run_simultaneously, single_request_buyer};
 use crate::plan::{REQUESTS_PER_TRIPLE, RETRY_ATTEMPTS_MAX};
+use crate::retries::{Attempt, RACING_PAUSE_MAX, retry};
 use crate::{Order, Phase, Plan, Progress, PurchaseResponse, Record, Shop, StormPlan};
 
 /// The maximum number of attempts per retrying buyer.
@@ -68,31 +69,20 @@ async fn retry_until_known(
     retry_timeout: Duration,
     progress: &Progress,
 ) -> Vec<FinishedRequest> {
-    let mut requests = Vec::new();
-    let mut is_outcome_known = false;
-    for attempt in 0..ATTEMPTS_MAX {
-        let timeout = if attempt == 0 { first_timeout } else { retry_timeout };
-        let sent_at = Instant::now();
-        let response = shop.buy(order, timeout).await;
+    let send = |number| async move {
+        let response = shop.buy(order, if number == 0 { first_timeout } else { retry_timeout }).await;
         progress.count_response(&response);
-        let pause = response.retry_pause();
-        requests.push(FinishedRequest {
-            order: order.clone(),
-            attempt,
-            sent_at,
-            latency: sent_at.elapsed(),
-            response,
-        });
-
-        if is_outcome_known {
-            break; // that was the extra request after the final response
-        }
-        match pause {
-            Some(pause) => tokio::time::sleep(pause).await,
-            None => is_outcome_known = true,
-        }
+        response
+    };
+    let mut attempts =
+        retry(Duration::MAX, RACING_PAUSE_MAX, |number, _| number + 1 == ATTEMPTS_MAX, send).await;
+    if attempts.len() < ATTEMPTS_MAX as usize {
+        attempts.push(Attempt::of(send(1)).await);
     }
-    requests
+    (0..)
+        .zip(attempts)
+        .map(|(number, attempt)| FinishedRequest { order: order.clone(), number, attempt })
+        .collect()
 }
 
 /// Counts idempotency violations. For each key, these are all final responses after the first that are not

@@ -9,7 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
-use crate::EventId;
+use crate::{Buyer, EventId, Money};
 
 /// Whether an invariant holds. `unknown` means that a service's records could not be read, or that purchases
 /// are still in progress.
@@ -194,6 +194,20 @@ where
     T: Deserialize<'de>,
 {
     Box::<[T]>::deserialize(deserializer).map(Vec::from)
+}
+
+/// One buyer's charges and refunds. Amounts cover whole purchases, including seats for other events.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Statement {
+    pub buyer: Buyer,
+    /// All charges, including refunded ones. An authorization counts even if it is voided or never captured.
+    pub charges: Vec<Money>,
+    /// The total refunded. Absent if nothing was refunded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refunded: Option<Money>,
+    /// The total of voided or expired authorizations, which the buyer does not pay. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub voided: Option<Money>,
 }
 
 #[cfg(test)]

@@ -43,6 +43,8 @@ pub struct CallContext {
     pub payment_key: Option<PaymentKey>,
     /// A fault for this request alone.
     pub fault: RequestFault,
+    /// Which of each service's healthy instances gets the request. `None`: they take turns.
+    pub instance_index: Option<u8>,
     /// W3C Trace Context.
     pub traceparent: Option<String>,
 }
@@ -83,13 +85,15 @@ impl CallContext {
 /// The headers of a call to the next service.
 impl From<&CallContext> for HeaderMap {
     fn from(context: &CallContext) -> Self {
-        let CallContext { strategy, charge_strategy, payment_key, fault, traceparent } = context;
+        let CallContext { strategy, charge_strategy, payment_key, fault, instance_index, traceparent } =
+            context;
         let values = [
             (header::LOCK_STRATEGY, strategy.map(|strategy| strategy.to_string())),
             (header::CHARGE_STRATEGY, charge_strategy.map(|strategy| strategy.to_string())),
             (header::PAYMENT_KEY, payment_key.map(|key| key.to_string())),
             (header::FAULT, fault.spec.as_ref().map(ToString::to_string)),
             (header::BREAKPOINTS, fault.controlled.as_ref().map(|request| request.name.clone())),
+            (header::INSTANCE_INDEX, instance_index.map(|index| index.to_string())),
             (header::TRACEPARENT, traceparent.clone()),
         ];
 
@@ -141,6 +145,7 @@ impl<S: Send + Sync> FromRequestParts<S> for CallContext {
             charge_strategy: charge_strategy.as_deref().map(parse_charge_strategy).transpose()?,
             payment_key: parse_header(&parts.headers, header::PAYMENT_KEY)?,
             fault,
+            instance_index: parse_header(&parts.headers, header::INSTANCE_INDEX)?,
             traceparent: Some(traceparent_or_new(&parts.headers)),
         })
     }

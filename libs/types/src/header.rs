@@ -2,6 +2,7 @@
 
 pub use service_kit::breakpoints::BREAKPOINTS;
 pub use service_kit::faults::FAULT;
+pub use service_kit::instances::INSTANCE_INDEX;
 pub use service_kit::traces::TRACEPARENT;
 
 /// Selects the protection against overselling: `Lock-Strategy: raft`.

@@ -62,8 +62,8 @@ pub struct Report {
     /// write would use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
-    /// How long ago the step ended. The breakpoint adds this field to the JSON, so it is only deserialized.
-    #[serde(default, skip_serializing)]
+    /// How long ago the step ended. The breakpoint sets this field in the JSON.
+    #[serde(default)]
     pub waited_us: u64,
 }
 

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use buyers::shop::Fault;
+use buyers::topology::{Health, InstanceView};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::target::Target;
 
@@ -44,19 +44,11 @@ impl Surroundings {
         // topology.
         let unreachable_urls = Vec::<String>::deserialize(&response["unreachable"]).unwrap_or_default();
         let topology = shop.topology().await.unwrap_or_default();
-        for service in topology["services"].as_array().into_iter().flatten() {
-            let name = service["name"].as_str().unwrap_or_default();
-            self.add_unreachable(name, &service["instances"], &unreachable_urls);
-        }
-        self.add_unreachable("a lock member", &topology["cluster"]["nodes"], &unreachable_urls);
-    }
-
-    /// Records the `instances` that are both unhealthy and among the `unreachable_urls`.
-    fn add_unreachable(&mut self, name: &str, instances: &Value, unreachable_urls: &[String]) {
-        for instance in instances.as_array().into_iter().flatten() {
-            if instance["health"] != "up"
-                && let Some(url) = unreachable_urls.iter().find(|url| instance["url"] == **url)
-            {
+        let services =
+            topology.services.iter().flat_map(|it| it.instances.iter().map(|instance| (&*it.name, instance)));
+        let members = topology.cluster.nodes.iter().map(|node| ("a lock member", &node.instance));
+        for (name, InstanceView { url, health, .. }) in services.chain(members) {
+            if *health != Health::Up && unreachable_urls.contains(url) {
                 self.unreachable.insert(format!("{name} at {url}"));
             }
         }

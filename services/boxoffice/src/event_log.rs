@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use buyers::topology::{Health, InstanceView, Topology};
 use buyers::{Plan, RoundReport};
 use parking_lot::Mutex;
 use service_kit::faults::{Percent, Rule};
@@ -13,8 +14,6 @@ use ticketing_types::audit::Verdict;
 use ticketing_types::id::shorten_uuids;
 use ticketing_types::log::BOX_OFFICE;
 use tracing::Level;
-
-use crate::domain::topology::{Health, InstanceView, Topology};
 
 /// Logs bad news as a warning, and good news at `info`. If `info` is disabled, good news is a warning too, so
 /// that a log that shows a problem also shows its end.
@@ -120,7 +119,7 @@ impl EventLog {
     }
 
     /// Logs each instance whose readiness has changed, and then the whole shop's.
-    pub(crate) fn checked(&self, topology: &Topology) {
+    pub(crate) fn checked(&self, topology: &Topology, unready_reasons: &[String]) {
         let mut readiness = self.readiness.lock();
         let before = std::mem::take(&mut *readiness);
 
@@ -142,7 +141,7 @@ impl EventLog {
             readiness.by_url.insert(instance.url.clone(), is_ready);
         }
 
-        let reason = topology.unready_reasons().join(", ");
+        let reason = unready_reasons.join(", ");
         let is_ready = reason.is_empty();
         match (before.shop, is_ready) {
             (None, false) => return,

@@ -16,7 +16,8 @@
 //! | `/v1/audit/{event_id}` | reads the records of all services and checks the invariants (`domain/audit/`) |
 //! | `/metrics` | also has the oversold seats and double charges of the whole shop (`counts/`) |
 //! | `/v1/rounds` | a burst of buyers and a retry storm, with a verdict (the crate `buyers`) |
-//! | `/v1/scene` | two purchases that the presenter runs step by step (`stage/domain/scene/`) |
+//! | `/v1/scene` | two purchases that the presenter runs step by step (`buyers::scene`) |
+//! | `/v1/experiments` | the judge's verdict on each round, scene and other experiment |
 //! | `/v1/poll`, `/v1/audience` | the question for the phones, and their answers |
 //! | `/v1/room` | the sale for the phones, and the seats that were sold more than once |
 //! | `/v1/stage` | clears the page |
@@ -27,6 +28,7 @@
 //! | `/docs`, `/openapi/{service}.json` | the API of the box office, and of the services |
 //! | `/problems/{name}` | explains an error |
 
+mod breakpoints;
 mod config;
 mod counts;
 mod domain;
@@ -109,7 +111,7 @@ fn build_router(config: &Config, state: &AppState, stage: &Stage, page_files: Pa
         .samples(move || counts.clone().samples())
         .with_readiness_reasons()
         .ready_if("suite", state.clone(), |state| async move {
-            let reasons = state.topology.borrow().unready_reasons();
+            let reasons = state.unready_reasons();
             if reasons.is_empty() { Ok(()) } else { Err(reasons.join(", ")) }
         })
         .router((routes, document));

@@ -5,6 +5,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
+use buyers::topology::Topology;
+use database_ids::Mismatch;
 use lock_api::Lock;
 use service_kit::instances::is_dns_url;
 use service_kit::{bearer, http_client};
@@ -13,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::domain::sign_in_link::SignInLink;
-use crate::domain::topology::Topology;
+use crate::domain::topology::unready_reasons;
 use crate::event_log::EventLog;
 use crate::load_shedding::LoadShedder;
 use crate::public_url::PublicUrl;
@@ -35,6 +37,8 @@ pub(crate) struct Inner {
     pub(crate) public_url: PublicUrl,
     /// The health of all instances, as last checked by `workers/prober.rs`.
     pub(crate) topology: watch::Sender<Topology>,
+    /// Why the services' databases do not belong together, as of that check.
+    pub(crate) database_mismatch: watch::Sender<Option<Mismatch>>,
     /// The locks that the page shows. The prober reads them only while there is a subscriber.
     pub(crate) locks: watch::Sender<Vec<Lock>>,
     /// Enforces [`AUDITS_MAX`].
@@ -81,6 +85,7 @@ impl AppState {
             sign_in_link: code_and_token.map(|(code, token)| SignInLink::new(code, token, Instant::now())),
             public_url: config.public_url.clone(),
             topology: watch::Sender::default(),
+            database_mismatch: watch::Sender::default(),
             locks: watch::Sender::default(),
             audit_permits: Semaphore::new(AUDITS_MAX),
             shedder: LoadShedder::new(),
@@ -97,6 +102,11 @@ impl AppState {
     pub(crate) fn inventory(&self) -> &Upstream {
         let [_, inventory, ..] = &self.services;
         inventory
+    }
+
+    /// Returns the reasons why the shop is not ready to sell; empty if it is ready.
+    pub(crate) fn unready_reasons(&self) -> Vec<String> {
+        unready_reasons(&self.topology.borrow(), self.database_mismatch.borrow().as_ref())
     }
 
     /// Returns all services, followed by the lock cluster.

@@ -23,16 +23,16 @@ use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
+use buyers::topology::ServiceView;
 use parking_lot::Mutex;
 use reqwest::Url;
 use service_kit::file::MIB;
-use service_kit::instances::is_dns_url;
+use service_kit::instances::{chosen_index, is_dns_url};
 use service_kit::{NoResponse, Outgoing, Peer, Problem};
 use ticketing_types::checkout::STOPPING_FIELD;
 
 pub(crate) use self::backend::Backend;
 pub(crate) use self::filter::to_outgoing;
-use crate::domain::topology::ServiceView;
 
 /// The `Retry-After` time. Detecting that an instance is back, or electing a leader, takes about a second.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -127,6 +127,16 @@ impl Upstream {
     /// Sends a request to the best instance, then to the others as long as that is safe: always if nothing
     /// was executed, and after a lost response only if the request is `repeatable` (idempotent).
     pub(crate) async fn send(&self, request: &Outgoing, repeatable: bool) -> Result<Response, Problem> {
+        self.send_within(request, repeatable, self.timeout).await
+    }
+
+    /// Like [`Self::send`], with another timeout.
+    pub(crate) async fn send_within(
+        &self,
+        request: &Outgoing,
+        repeatable: bool,
+        timeout: Duration,
+    ) -> Result<Response, Problem> {
         // Right after startup, DNS discovery may not have found an instance yet.
         self.peer.instances().wait_for_search().await;
         self.peer.instances().identify_once(&self.http).await;
@@ -138,10 +148,10 @@ impl Upstream {
         };
         let mut tried = Vec::new();
         // A request can be queued for a long time, so each attempt chooses among the current instances.
-        while let Some(backend) = self.pick_untried(&tried) {
+        while let Some(backend) = self.pick_untried(&tried, chosen_index(&request.headers)) {
             tried.push(backend.clone());
             let may_have_written = failures.no_response.is_some() && !request.method.is_safe();
-            match backend.send(request, self.timeout).await {
+            match backend.send(request, timeout).await {
                 Ok(response) if is_shutdown_rejection(&response) => {
                     failures.shutdown_rejection = Some(response);
                 }
@@ -165,7 +175,7 @@ impl Upstream {
                 }
                 // The client has waited long enough, so no other instance is tried.
                 Err(NoResponse::Timeout) => {
-                    failures.no_response = Some(format!("no response within {} s", self.timeout.as_secs()));
+                    failures.no_response = Some(format!("no response within {} s", timeout.as_secs()));
                     break;
                 }
             }
@@ -173,14 +183,17 @@ impl Upstream {
         failures.into_result(self.name)
     }
 
-    /// Chooses by health, then by the fewest in-flight requests, then at random.
+    /// Chooses by health, then by the fewest in-flight requests, then at random. An experiment can choose
+    /// among the healthiest by their index.
     ///
     /// An instance that is down is still tried last, because it may have recovered.
-    fn pick_untried(&self, tried: &[Arc<Backend>]) -> Option<Arc<Backend>> {
+    fn pick_untried(&self, tried: &[Arc<Backend>], index: Option<usize>) -> Option<Arc<Backend>> {
+        let chosen = index.and_then(|index| self.peer.instances().round_robin(index).into_iter().next());
+        let is_other = |backend: &Backend| !chosen.as_ref().is_some_and(|chosen| backend.is_for(chosen));
         self.backends()
             .into_iter()
             .filter(|backend| !tried.iter().any(|other| Arc::ptr_eq(backend, other)))
-            .min_by_key(|backend| (backend.status(), backend.in_flight(), rand::random::<u8>()))
+            .min_by_key(|it| (it.status(), is_other(it), it.in_flight(), rand::random::<u8>()))
     }
 }
 
@@ -199,8 +212,8 @@ impl Failures {
         // After a lost response, rejections by other instances do not make the outcome known.
         if let Some(reason) = self.no_response {
             return Err(Problem::outcome_unknown().detail(format!(
-                "{name} received the request and did not respond ({reason}). It may have been executed: \
-                 send it again with the same ids"
+                "{name} received the request and did not respond ({reason}). It may have been executed: send \
+                 it again with the same ids"
             )));
         }
         if let Some(response) = self.shutdown_rejection {

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use buyers::Order;
-use serde_json::Value;
+use lock_api::ClusterStatus;
 use ticketing_types::Strategy;
 
 use crate::RightGuess;
 use crate::guess::{Effect, Quiz};
-use crate::harness::{ATTEMPTS_MAX, Harness, MEMBER_IDS, SAME_CHARGE_STRATEGY, wait_until};
+use crate::harness::{ATTEMPTS_MAX, Harness, MEMBER_IDS, SAME_CHARGE_STRATEGY, sale, wait_until};
 use crate::missed;
 use crate::projector::Phase;
 use crate::terminal::format_duration;
@@ -41,7 +41,7 @@ pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::R
     }
 
     let old_leader = current_leader(harness).await?;
-    let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
+    let plan = harness.create_event(sale("leader-fails", Strategy::Raft, CAPACITY)).await?;
     let mut rows = vec![vec![harness.text(BUYER), harness.text(RESPONSE), harness.text(TIME)]];
     let mut all_served = true;
     for buyer in 1..=BUYERS {
@@ -98,9 +98,8 @@ async fn reconnect_with_tables(harness: &Harness, old_leader: u64) -> anyhow::Re
 
     harness.pager.pause(TO_RECONNECT).await?;
     harness.reconnect().await?;
-    let commit_index = |status: &Value| status["committed_index"].as_u64();
-    let target_index = before.iter().filter_map(commit_index).max();
-    let has_caught_up = |status: &Value| commit_index(status) >= target_index;
+    let target_index = before.iter().filter_map(|status| status.committed_index).max();
+    let has_caught_up = |status: &ClusterStatus| status.committed_index >= target_index;
     let logs_agree = wait_until(async || Ok(statuses(harness).await?.iter().all(has_caught_up))).await?;
 
     harness.print_table(&log_table(harness, &statuses(harness).await?, None)).await?;
@@ -108,21 +107,20 @@ async fn reconnect_with_tables(harness: &Harness, old_leader: u64) -> anyhow::Re
 }
 
 /// Returns the status of each member that responds.
-async fn statuses(harness: &Harness) -> anyhow::Result<Vec<Value>> {
-    let topology = harness.shop.topology().await?;
-    let members = topology["cluster"]["nodes"].as_array().into_iter().flatten();
-    Ok(members.map(|member| member["status"].clone()).filter(Value::is_object).collect())
+async fn statuses(harness: &Harness) -> anyhow::Result<Vec<ClusterStatus>> {
+    Ok(harness.shop.topology().await?.cluster.nodes.into_iter().filter_map(|member| member.status).collect())
 }
 
 /// Builds a table of the members' log positions, which marks the leader and the `isolated` member.
-fn log_table(harness: &Harness, statuses: &[Value], isolated: Option<u64>) -> Vec<Vec<String>> {
+fn log_table(harness: &Harness, statuses: &[ClusterStatus], isolated: Option<u64>) -> Vec<Vec<String>> {
     let mut rows = vec![[MEMBER, TERM, LAST_ENTRY, COMMITTED].map(|header| harness.text(header)).to_vec()];
     for status in statuses {
         let [mut member, term, last_index, commit_index] =
-            ["id", "term", "last_log_index", "committed_index"].map(|field| status[field].to_string());
-        if status["id"].as_u64() == isolated {
+            [Some(status.id), Some(status.term), status.last_log_index, status.committed_index]
+                .map(|number| number.unwrap_or_default().to_string());
+        if Some(status.id) == isolated {
             member += &format!(" {}", harness.text(CUT_OFF));
-        } else if status["id"] == status["leader"] {
+        } else if Some(status.id) == status.leader {
             member += &format!(" {}", harness.text(LEADER));
         }
         rows.push(vec![member, term, last_index, commit_index]);
@@ -151,7 +149,7 @@ pub(crate) async fn no_lock_needed(harness: &Harness) -> anyhow::Result<RightGue
 
 /// Returns the table of lab 7, and whether Ana bought during the partition and Ben only after it.
 async fn sell_without_majority(harness: &Harness) -> anyhow::Result<(Vec<Vec<String>>, bool)> {
-    let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
+    let plan = harness.create_event(sale("no-quorum", Strategy::Raft, CAPACITY)).await?;
     let order = |buyer, strategy| Order {
         strategy,
         charge_strategy: Some(SAME_CHARGE_STRATEGY),

@@ -12,8 +12,13 @@ use uuid::Uuid;
 
 use crate::page::Page;
 use crate::projector::{self, Findings, Phase};
+use crate::words::{Text, words};
 
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
+
+words! {
+    STOPPED: "The lab was stopped before its result.", "El laboratorio se detuvo antes de su resultado.";
+}
 
 /// The shop whose web page shows the lab: that of `--target`, even if the lab sells in its own shop.
 pub(crate) struct Display {
@@ -27,8 +32,8 @@ pub(crate) struct Display {
 struct Question {
     /// All its phases carry this id, by which the phones recognize it.
     id: u32,
-    /// What was sent, while the phones can vote.
-    open_vote: Option<Value>,
+    /// What was sent last, until the result.
+    unanswered: Option<Value>,
 }
 
 impl Display {
@@ -52,22 +57,22 @@ impl Display {
         phase: Phase,
     ) -> Result<(), ShopError> {
         let mut question = self.question.lock().await;
-        let opens_vote = matches!(phase, Phase::Question);
-        if opens_vote {
+        let has_result = matches!(phase, Phase::Result(_));
+        if matches!(phase, Phase::Question) {
             let (random_bits, ..) = Uuid::new_v4().as_fields();
             question.id = random_bits;
         }
 
         let mut lab = projector::body(title, page, phase, findings, self.lang);
         lab["id"] = json!(question.id);
-        question.open_vote = opens_vote.then(|| lab.clone());
+        question.unanswered = (!has_result).then(|| lab.clone());
         self.put("/v1/lab", &lab).await
     }
 
     /// Keeps sending the open question, so that it returns after a restart of the shop. Ends once the
     /// presenter has cleared or replaced it.
     pub(crate) async fn repeat_question(&self) {
-        let Some(lab) = self.question.lock().await.open_vote.clone() else { return };
+        let Some(lab) = self.question.lock().await.unanswered.clone() else { return };
         loop {
             tokio::time::sleep(REPEAT_INTERVAL).await;
             let sent = self.put("/v1/lab?repeat=true", &lab).await;
@@ -77,10 +82,11 @@ impl Display {
         }
     }
 
-    /// Closes the vote, if one is open.
-    pub(crate) async fn close_vote(&self) {
-        if let Some(mut lab) = self.question.lock().await.open_vote.take() {
-            lab["is_running"] = json!(true);
+    /// Ends a question that has no result, so that the page and the phones do not wait for one.
+    pub(crate) async fn close(&self) {
+        if let Some(mut lab) = self.question.lock().await.unanswered.take() {
+            lab["why"] = json!(STOPPED[self.lang as usize]);
+            lab["shows_log"] = json!(false);
             // A shop that has stopped has no vote.
             _ = self.put("/v1/lab", &lab).await;
         }

@@ -11,7 +11,7 @@ use buyers::{Plan, Shop};
 use ticketing_types::Strategy;
 
 use crate::guess::Effect;
-use crate::harness::{ATTEMPTS_MAX, Harness};
+use crate::harness::{ATTEMPTS_MAX, Harness, sale};
 use crate::terminal::format_duration;
 use crate::words::{Text, UNKNOWN, words};
 use crate::{RightGuess, missed, second_half};
@@ -106,7 +106,7 @@ async fn measure(harness: &Harness) -> anyhow::Result<Times> {
 async fn fastest_purchase(harness: &Harness, strategy: Strategy) -> anyhow::Result<Option<Duration>> {
     // All three services take a lock, or none does, whatever the shop's default is.
     let charge_strategy = Some(strategy.default_charge_strategy());
-    let plan = Plan { charge_strategy, ..harness.create_event(strategy, BUYERS).await? };
+    let plan = harness.create_event(Plan { charge_strategy, ..sale("speed", strategy, BUYERS) }).await?;
 
     let mut times = Vec::new();
     for buyer in 0..BUYERS {

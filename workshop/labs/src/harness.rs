@@ -9,12 +9,11 @@ use buyers::shop::FaultOwner;
 use buyers::{Order, Plan, PurchaseResponse, RoundReport, RunId, Shop, Tether};
 use exercises::Lang;
 use reqwest::Method;
-use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 use service_kit::{Secret, ready};
 use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
-use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
+use ticketing_types::{ChargeStrategy, EventId, FaultSpec, Strategy};
 
 use crate::display::Display;
 use crate::pager::{CLOSING_ROWS, Pager};
@@ -97,10 +96,10 @@ impl Harness {
         })
     }
 
-    /// Closes an open vote, removes the faults injected into the lock cluster, and stops the shop if this lab
-    /// started it.
+    /// Ends an open question, removes the faults injected into the lock cluster, and stops the shop if this
+    /// lab started it.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
-        self.display.close_vote().await;
+        self.display.close().await;
         if self.has_isolated.load(Relaxed) {
             self.reconnect().await?;
         }
@@ -137,11 +136,12 @@ impl Harness {
         })
     }
 
-    /// Creates an event, and returns the plan that generates its buyers' orders.
-    pub(crate) async fn create_event(&self, strategy: Strategy, seats: u32) -> anyhow::Result<Plan> {
-        let plan = Plan { capacity: seats, storm: None, ..Plan::new(RunId::fresh(), strategy) };
-        // `prepare` would name the plan's protections, which several labs change afterwards.
-        self.shop.create_event(&plan.event_id(0), "Gala", seats).await?;
+    /// Creates the event of a [`sale`]. Its id makes the box office judge the sale, and its name has the
+    /// settings.
+    pub(crate) async fn create_event(&self, mut plan: Plan) -> anyhow::Result<Plan> {
+        let id = plan.event.insert(EventId::parse(format!("lab-{}", plan.run))?).clone();
+        let name = format!("Gala: {} {}", plan.scenario(), plan.protections());
+        self.shop.create_event(&id, &name, plan.capacity).await?;
         Ok(plan)
     }
 
@@ -154,7 +154,7 @@ impl Harness {
 
     /// Retries an order until it gets a final response or times out.
     pub(crate) async fn buy_with_retries(&self, order: &Order) -> PurchaseResponse {
-        buy_with_retries(&self.shop, order, HeaderMap::new()).await
+        self.shop.buy_with_retries(order, PURCHASE_TIMEOUT).await
     }
 
     /// Waits until all purchases of the event have ended, and audits it.
@@ -235,19 +235,11 @@ impl Harness {
     }
 }
 
-/// Sends an order with extra headers. Like a buyer's page, it retries until the outcome is final, for up to
-/// [`PURCHASE_TIMEOUT`].
-pub(crate) async fn buy_with_retries(shop: &Shop, order: &Order, headers: HeaderMap) -> PurchaseResponse {
-    let deadline = Instant::now() + PURCHASE_TIMEOUT;
-    loop {
-        let request = shop.purchase(order, PURCHASE_TIMEOUT).headers(headers.clone());
-        let response = PurchaseResponse::read(request.send().await).await;
-        let remaining = deadline.saturating_duration_since(Instant::now());
-        match response.retry_pause_within(remaining) {
-            Some(pause) => tokio::time::sleep(pause).await,
-            None => return response,
-        }
-    }
+/// Returns the plan that generates the orders of a sale. The page's `labels.js` has a title for each
+/// scenario.
+pub(crate) fn sale(scenario: &'static str, strategy: Strategy, seats: u32) -> Plan {
+    let plan = Plan::new(RunId::fresh(), strategy);
+    Plan { scenario: Some(scenario), capacity: seats, storm: None, request_timeout: PURCHASE_TIMEOUT, ..plan }
 }
 
 /// Builds a fault to inject, such as the effect `delay=1s` at the point `checkout.critical-section`.

@@ -238,7 +238,5 @@ async fn connect_client(harness: &Harness, label: &str, ttl: Duration) -> anyhow
 }
 
 async fn lock_urls(harness: &Harness) -> anyhow::Result<Vec<String>> {
-    let topology = harness.shop.topology().await?;
-    let members = topology["cluster"]["nodes"].as_array().into_iter().flatten();
-    Ok(members.filter_map(|member| member["url"].as_str().map(str::to_owned)).collect())
+    Ok(harness.shop.topology().await?.cluster.nodes.into_iter().map(|member| member.instance.url).collect())
 }

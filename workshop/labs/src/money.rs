@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use buyers::{Order, Shop, Tether};
+use buyers::{Order, Plan, Shop, Tether};
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{Card, ChargeStrategy, PaymentKey, Strategy};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -13,7 +13,7 @@ use tokio::process::{Child, Command};
 
 use crate::OwnShop;
 use crate::RightGuess;
-use crate::harness::{Harness, fault};
+use crate::harness::{Harness, fault, sale};
 use crate::missed;
 use crate::terminal::format_duration;
 use crate::words::*;
@@ -38,11 +38,15 @@ pub(crate) async fn double_click(harness: &Harness) -> anyhow::Result<RightGuess
     let mut results = Vec::new();
     // Use the lock without fencing, because the database's check would hide a broken lock.
     for (name, strategy) in [(NO_LOCK, ChargeStrategy::None), (KEY_LOCK, ChargeStrategy::RaftUnfenced)] {
-        let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
         // A delay between the read and the write widens the race window, so one double click is enough.
         let delay = fault("checkout.critical-section", "delay=1s")?;
-        let order = Order { charge_strategy: Some(strategy), fault: Some(delay), ..plan.burst_order(0) };
-        tokio::join!(harness.buy(&order), harness.buy(&order));
+        let plan = sale("double-click", Strategy::Raft, CAPACITY);
+        let plan = harness
+            .create_event(Plan { charge_strategy: Some(strategy), fault: Some(delay), ..plan })
+            .await?;
+        // On one instance, its own queue would separate the clicks, even if the lock cluster were broken.
+        let [first, second] = [0, 1].map(|index| plan.burst_order(0).at_instance(index));
+        tokio::join!(harness.buy(&first), harness.buy(&second));
         let audit = harness.audit_at_rest(&plan).await?;
         rows.push(vec![harness.text(name), format_charges(harness, &audit).await?, audit.sold.to_string()]);
         results.push(Totals { charges: charges(&audit), tickets: audit.sold });
@@ -62,9 +66,10 @@ pub(crate) async fn reply_lost(harness: &Harness) -> anyhow::Result<RightGuess> 
     let mut rows = vec![vec![String::new(), harness.text(RESPONSE), harness.text(CHARGES)]];
     let mut results = Vec::new();
     for (name, key) in [(FRESH_KEY, PaymentKey::Fresh), (STABLE_KEY, PaymentKey::Stable)] {
-        let plan = harness.create_event(Strategy::Raft, 1).await?;
-        let order = Order { card: Card::CardLostReply, payment_key: Some(key), ..plan.burst_order(0) };
-        let (response, _) = harness.buy(&order).await;
+        let plan = sale("lost-reply", Strategy::Raft, 1);
+        let plan =
+            harness.create_event(Plan { card: Card::CardLostReply, payment_key: Some(key), ..plan }).await?;
+        let (response, _) = harness.buy(&plan.burst_order(0)).await;
         let audit = harness.audit_at_rest(&plan).await?;
         results.push(charges(&audit));
         rows.push(vec![
@@ -92,7 +97,7 @@ async fn format_charges(harness: &Harness, audit: &AuditReport) -> anyhow::Resul
 /// Lab 10: checkout dies after the card was authorized. Another instance finishes the purchase.
 pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
     let (shop, _) = harness.own_shop.as_ref().context("this lab needs its own shop")?;
-    let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
+    let plan = harness.create_event(sale("crash", Strategy::Raft, CAPACITY)).await?;
     let (mut checkout, url) = start_checkout(shop.as_ref(), &harness.tether).await?;
 
     // The new instance exits in the middle of the purchase.

@@ -4,21 +4,18 @@
 //! write before Ben's, and then only the row's version rejects his. All tokens and numbers that the lab
 //! prints come from the shop.
 
-use buyers::{Plan, PurchaseResponse, Stepper, Stop};
+use buyers::scene::{ANA, BEN, Challenge, Column, PausedHolder, Protection, Scene, Setup};
+use buyers::{Plan, Progress};
 use exercises::layout;
-use futures::future::{join_all, try_join_all};
-use serde_json::json;
-use ticketing_types::Strategy;
+use futures::future::try_join_all;
+use ticketing_types::PaymentKey;
 use ticketing_types::stepping::Step;
 
 use crate::guess::{Effect, Quiz};
-use crate::harness::{Harness, WAIT_MAX, buy_with_retries};
+use crate::harness::{Harness, WAIT_MAX, sale};
 use crate::page::Page;
 use crate::words::*;
-use crate::{missed, projector, terminal};
-
-const ANA: usize = 0;
-const BEN: usize = 1;
+use crate::{missed, terminal};
 
 /// The conditions that end both the shop's SQL statement and the one for learners to copy.
 const CHECKS: &str = "and fencing_token <= $token and version = $version_read";
@@ -30,16 +27,16 @@ const GUESS_BOTH: usize = 3;
 #[derive(Clone, Copy)]
 struct Sale {
     name: Text,
-    strategy: Strategy,
+    protection: Protection,
     /// [`ANA`] or [`BEN`].
     first_writer: usize,
 }
 
 const SALES: [Sale; 4] = [
-    Sale { name: BEN_FIRST, strategy: Strategy::RaftUnfenced, first_writer: BEN },
-    Sale { name: ANA_FIRST, strategy: Strategy::RaftUnfenced, first_writer: ANA },
-    Sale { name: BEN_FIRST_CHECKED, strategy: Strategy::Raft, first_writer: BEN },
-    Sale { name: ANA_FIRST_CHECKED, strategy: Strategy::Raft, first_writer: ANA },
+    Sale { name: BEN_FIRST, protection: Protection::RaftUnfenced, first_writer: BEN },
+    Sale { name: ANA_FIRST, protection: Protection::RaftUnfenced, first_writer: ANA },
+    Sale { name: BEN_FIRST_CHECKED, protection: Protection::Raft, first_writer: BEN },
+    Sale { name: ANA_FIRST_CHECKED, protection: Protection::Raft, first_writer: ANA },
 ];
 
 /// For each of the [`SALES`], the tickets sold and the check that rejects the second write.
@@ -51,48 +48,30 @@ const UNCHECKED_SALES: usize = 2;
 /// The steps of one sale in their order: the buyer, and what the shop has reported, if anything.
 type Steps = Vec<(usize, Option<Step>)>;
 
-/// The purchases of one sale. Each is sent with its buyer's first step.
-type Purchases = [Option<Stepper<PurchaseResponse>>; 2];
-
-/// Returns the sequence of steps, each as a buyer and the breakpoint after the step.
-fn script(first_writer: usize) -> [(usize, &'static str); 6] {
-    let second_writer = if first_writer == ANA { BEN } else { ANA };
-    [
-        (ANA, "lock"),
-        (ANA, "read"),
-        (BEN, "lock"),
-        (BEN, "read"),
-        (first_writer, "write"),
-        (second_writer, "write"),
-    ]
-}
-
 /// Runs all sales, reveals the answer with the unchecked ones, and then explains the checks.
 pub(crate) async fn lock_expired(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
-    let plans = try_join_all(SALES.map(|sale| harness.create_event(sale.strategy, 1))).await?;
-    let mut purchases = SALES.map(|_| Purchases::default());
-    let steps = run_sales(harness, &plans, &mut purchases).await?;
-    // Ben is still paused after his write in each sale, so the shop can report his SQL.
-    let sql = join_all(purchases.iter().map(async |sale| sale[BEN].as_ref()?.sql().await)).await;
-    let responses = try_join_all(purchases.into_iter().flatten().flatten().map(Stepper::finish)).await?;
+    let scenes = play(harness).await?;
+    let steps = Vec::from_iter(
+        SALES.iter().zip(&scenes).map(|(sale, scene)| steps_of(&scene.columns, sale.first_writer)),
+    );
 
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), harness.text(REFUSED_BY)]];
     let mut results = Vec::new();
-    let mut scenes = Vec::new();
-    for (index, Sale { name, .. }) in SALES.into_iter().enumerate() {
-        // `responses` has two entries for each sale.
-        let sale_responses = &responses[2 * index..];
-        let ana = harness.outcome(&sale_responses[ANA]);
-        let ben = harness.outcome(&sale_responses[BEN]);
-        rows.push(vec![harness.text(name), ana, ben, harness.text(refused_by(&steps[index]))]);
-
-        let audit = harness.audit_at_rest(&plans[index]).await?;
-        results.push((audit.sold, refused_by(&steps[index])));
-        let scene =
-            projector::scene(&plans[index], &steps[index], sql[index].as_deref(), sale_responses, &audit);
-        scenes.extend(scene.map(|scene| json!({ "title": harness.text(name), "scene": scene })));
+    for ((Sale { name, .. }, scene), steps) in SALES.into_iter().zip(&scenes).zip(&steps) {
+        let [ana, ben] = scene.columns.each_ref().map(|column| match column.answer.as_deref() {
+            Some("ticket") => harness.text(TICKET),
+            Some("sold-out") => harness.text(SOLD_OUT),
+            other => other.unwrap_or_default().to_owned(),
+        });
+        rows.push(vec![harness.text(name), ana, ben, harness.text(refused_by(steps))]);
+        results.push((scene.result.as_ref().map_or(0, |result| result.sold), refused_by(steps)));
     }
-    harness.findings.scenes.get_or_init(|| scenes);
+    // The last sale has the check.
+    let reported_sql = scenes[SALES.len() - 1].columns[BEN].sql.clone();
+    harness
+        .findings
+        .scenes
+        .get_or_init(|| SALES.map(|sale| harness.text(sale.name)).into_iter().zip(scenes).collect());
     harness.findings.table.get_or_init(|| rows.clone());
 
     // Nothing is rejected without a check, so this table leaves out the last column.
@@ -106,9 +85,7 @@ pub(crate) async fn lock_expired(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::
     show_checked(harness, &rows, &steps[UNCHECKED_SALES..]).await?;
 
     harness.pager.pause(TO_SQL).await?;
-    // The last sale has the check.
-    let reported_sql = sql[SALES.len() - 1].as_deref();
-    let sql_to_copy = format_statement(reported_sql, &quiz.page, |text| harness.text(text));
+    let sql_to_copy = format_statement(reported_sql.as_deref(), &quiz.page, |text| harness.text(text));
     harness.pager.print(&sql_to_copy).await?;
     harness.conclude(&harness.text(SQL_ADVICE)).await?;
     Ok(effect)
@@ -129,46 +106,39 @@ async fn show_checked(harness: &Harness, rows: &[Vec<String>], steps: &[Steps]) 
     Ok(())
 }
 
-/// Advances all sales in lockstep, so that the learner waits for only one lock expiry.
-async fn run_sales(
-    harness: &Harness,
-    plans: &[Plan],
-    purchases: &mut [Purchases],
-) -> anyhow::Result<Vec<Steps>> {
-    let mut steps = vec![Steps::new(); SALES.len()];
-    for position in 0..script(ANA).len() {
-        let next_steps = SALES.map(|sale| script(sale.first_writer)[position]);
-        for (index, (buyer, breakpoint)) in next_steps.into_iter().enumerate() {
-            let loses_lock = buyer == ANA && breakpoint == "read";
-            let stop = if loses_lock { Stop::LosingLock(breakpoint) } else { Stop::KeepingLock(breakpoint) };
-            match &purchases[index][buyer] {
-                Some(purchase) => purchase.run_to(stop).await?,
-                None => {
-                    purchases[index][buyer] = Some(start_purchase(harness, &plans[index], buyer, stop).await?)
-                }
-            }
-        }
+/// Plays the [`SALES`], and has each judged.
+async fn play(harness: &Harness) -> anyhow::Result<Vec<Scene>> {
+    let setups = SALES.map(|Sale { protection, .. }| Setup {
+        challenge: Challenge::SellTwice,
+        protection,
+        payment_key: PaymentKey::Stable,
+    });
+    let create = async |(setup, Sale { first_writer, .. }): (Setup, Sale)| {
+        let (strategy, charge_strategy) = setup.strategies();
+        let plan = Plan {
+            charge_strategy: Some(charge_strategy),
+            rest_timeout: WAIT_MAX,
+            ..sale("paused-holder", strategy, 1)
+        };
+        anyhow::Ok((harness.create_event(plan).await?, first_writer))
+    };
+    let plans = try_join_all(setups.into_iter().zip(SALES).map(create)).await?;
 
-        try_join_all(purchases.iter().flatten().flatten().map(|purchase| purchase.wait(WAIT_MAX))).await?;
-        for (index, (buyer, _)) in next_steps.into_iter().enumerate() {
-            let purchase = purchases[index][buyer].as_ref().expect("the purchase was started above");
-            steps[index].push((buyer, purchase.step().await?));
-        }
+    let mut scenes = Vec::new();
+    for (setup, played) in setups.into_iter().zip(PausedHolder::play(&harness.shop, &plans).await?) {
+        let evidence = played.evidence().audit(&harness.shop, &Progress::default()).await;
+        let mut scene = Scene::new(evidence.plan.event_id(0), setup, false);
+        (scene.columns, scene.statements) = (played.columns, None);
+        scene.judge(&evidence);
+        scenes.push(scene);
     }
-    Ok(steps)
+    Ok(scenes)
 }
 
-/// Sends a purchase that pauses at the breakpoint `stop`.
-async fn start_purchase(
-    harness: &Harness,
-    plan: &Plan,
-    buyer: usize,
-    stop: Stop,
-) -> anyhow::Result<Stepper<PurchaseResponse>> {
-    let shop = harness.shop.clone();
-    let order = plan.burst_order(buyer as u32);
-    let purchase = |headers| async move { buy_with_retries(&shop, &order, headers).await };
-    Ok(Stepper::start(&harness.shop, stop, purchase).await?)
+/// Returns the locks, the reads and the writes, in the order in which they were allowed to run.
+fn steps_of(columns: &[Column; 2], first_writer: usize) -> Steps {
+    let order = [(ANA, 0), (ANA, 1), (BEN, 0), (BEN, 1), (first_writer, 2), (1 - first_writer, 2)];
+    order.map(|(buyer, position)| (buyer, columns[buyer].steps.get(position).copied())).to_vec()
 }
 
 /// Names the check that rejected a sale's second write.

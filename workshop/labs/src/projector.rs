@@ -3,18 +3,13 @@
 
 use std::sync::OnceLock;
 
-use buyers::{Plan, PurchaseResponse};
+use buyers::scene::Scene;
 use exercises::Lang;
 use serde_json::{Value, json};
-use ticketing_types::audit::AuditReport;
-use ticketing_types::stepping::Step;
 
 use crate::page::Page;
 use crate::words::RIGHT_ON_PAGE;
 use crate::{RightGuess, missed};
-
-/// The steps of a purchase in a *scene* (a sale shown step by step): lock, read, write, unlock and charge.
-const SCENE_STEPS: usize = 5;
 
 /// How far a lab has got, which decides what the web page shows.
 pub(crate) enum Phase {
@@ -33,7 +28,7 @@ pub(crate) struct Findings {
     /// The first table that the lab printed, unless the lab stored another one here before.
     pub(crate) table: OnceLock<Vec<Vec<String>>>,
     /// The sales that ran step by step, each with its title.
-    pub(crate) scenes: OnceLock<Vec<Value>>,
+    pub(crate) scenes: OnceLock<Vec<(String, Scene)>>,
 }
 
 /// Returns the body that shows this phase.
@@ -52,7 +47,8 @@ pub(crate) fn body(title: &str, page: &Page, phase: Phase, findings: &Findings, 
         Phase::Result(right) => {
             // An experiment can miss its effect before it has a table, and the shop rejects `null` here.
             lab["result"] = json!(findings.table.get().cloned().unwrap_or_default());
-            lab["scenes"] = json!(findings.scenes.get_or_init(Vec::new));
+            let scenes = findings.scenes.get().into_iter().flatten();
+            lab["scenes"] = scenes.map(|(title, scene)| json!({ "title": title, "scene": scene })).collect();
             // The shop counts the options from 0.
             lab["right"] = json!(right.ok().map(|number| number - 1));
             lab["why"] = json!(plain(&verdict(page, right, lang)));
@@ -72,53 +68,6 @@ fn verdict(page: &Page, right: RightGuess, lang: Lang) -> String {
         Ok(answer) => format!("{} {answer}. {}", RIGHT_ON_PAGE[lang as usize], page.why),
         Err(reason) => missed::explain(reason, lang).replace('\n', " "),
     }
-}
-
-/// Returns a sale of lab 5 in the shape of `GET /v1/scene`, or `None` if the shop has not reported each step.
-///
-/// `steps` has the buyer of each step, 0 or 1. The lab does not watch the last two steps, the unlock and the
-/// charge.
-pub(crate) fn scene(
-    plan: &Plan,
-    steps: &[(usize, Option<Step>)],
-    sql: Option<&str>,
-    responses: &[PurchaseResponse],
-    audit: &AuditReport,
-) -> Option<Value> {
-    let column = |buyer: usize| {
-        let mut buyer_steps = Vec::new();
-        // The place of each of this buyer's steps among those of both buyers, from 1.
-        let mut numbers = [None; SCENE_STEPS];
-        for (number, &(actor, step)) in (1_u32..).zip(steps) {
-            if actor != buyer {
-                continue;
-            }
-            let step = step?;
-            numbers[step.position()] = Some(number);
-            buyer_steps.push(step);
-        }
-
-        let response = &responses[buyer];
-        let response =
-            if response.is_completed() { "ticket" } else { response.slug.as_deref().unwrap_or("pending") };
-        // The first buyer's lock expired, since the second acquired it during her critical section.
-        let keep_alive = if buyer == 0 { "expired" } else { "normal" };
-        Some(json!({
-            "started": numbers.len(), "steps": buyer_steps, "numbers": numbers, "sql": sql, "next_sql": sql,
-            "keep_alive": keep_alive, "loses_reply": false, "answer": response,
-        }))
-    };
-    Some(json!({
-        "event_id": audit.event_id,
-        "setup": {
-            "challenge": "sell-twice",
-            "protection": plan.strategy,
-            "payment_key": plan.payment_key()
-        },
-        "columns": [column(0)?, column(1)?],
-        "row": null, "lock": { "state": "unknown" }, "statements": null,
-        "result": { "sold": audit.sold, "oversold": audit.oversold, "double_charged": audit.double_charged },
-    }))
 }
 
 #[cfg(test)]

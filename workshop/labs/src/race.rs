@@ -13,7 +13,7 @@ use ticketing_types::{CallContext, Strategy};
 
 use crate::RightGuess;
 use crate::guess::{Effect, Quiz};
-use crate::harness::{ATTEMPTS_MAX, Harness, SAME_CHARGE_STRATEGY};
+use crate::harness::{ATTEMPTS_MAX, Harness, SAME_CHARGE_STRATEGY, sale};
 use crate::interleavings;
 use crate::missed;
 use crate::terminal::{format_duration, paragraph};
@@ -109,7 +109,7 @@ async fn reserve(harness: &Harness, instances: usize) -> anyhow::Result<usize> {
     let urls = urls.get(..instances).context("the shop needs two instances of inventory")?;
     let inventory = Peer::new(&http_client(), "inventory", urls, HOLD_TIMEOUT)?;
 
-    let plan = harness.create_event(Strategy::Process, MUTEX_SEATS as u32).await?;
+    let plan = harness.create_event(sale("mutex", Strategy::Process, MUTEX_SEATS as u32)).await?;
     let holds = (0..MUTEX_BUYERS).map(async |buyer| {
         let order = plan.burst_order(buyer);
         let hold = PlaceHold { buyer: order.buyer, items: order.items, ttl_ms: None };
@@ -141,8 +141,8 @@ pub(crate) async fn distributed_lock(harness: &Harness) -> anyhow::Result<RightG
 
 /// Returns the median wait for an uncontended lock.
 async fn median_wait(harness: &Harness) -> anyhow::Result<Duration> {
-    let plan = harness.create_event(Strategy::Raft, SEQUENTIAL_BUYERS).await?;
-    let plan = Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan };
+    let plan = sale("speed", Strategy::Raft, SEQUENTIAL_BUYERS);
+    let plan = harness.create_event(Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan }).await?;
     let mut waits_ms = Vec::new();
     for buyer in 0..SEQUENTIAL_BUYERS {
         let (response, _) = harness.buy(&plan.burst_order(buyer)).await;

@@ -9,7 +9,7 @@ use serde_json::Value;
 use ticketing_types::Strategy;
 
 use crate::guess::Effect;
-use crate::harness::{ATTEMPTS_MAX, Harness, SAME_CHARGE_STRATEGY, fault};
+use crate::harness::{self, ATTEMPTS_MAX, Harness, SAME_CHARGE_STRATEGY, fault};
 use crate::missed;
 use crate::second_half;
 use crate::words::{SOLD, Text, UNKNOWN, words};
@@ -37,22 +37,21 @@ words! {
     TO_ADVICE: "Press Enter for the advice for your own service.",
         "Pulsa Enter para ver el consejo para tu servicio.";
     ADVICE_CONDITION: "In your own service:\n\
-         1. Always change the stored value with a condition, as Ana's `update` does. Add constraints, \
-         which are rules that the database enforces. Give each request a key, so that you can recognize \
-         its retry. Most shops need no more. The recipe is in docs/sql-shop.md.",
+         1. Always change the stored value with a condition, as Ana's `update` does. Add constraints, which \
+         are rules that the database enforces. Give each request a key, so that you can recognize its retry. \
+         Most shops need no more. The recipe is in docs/sql-shop.md.",
         "En tu servicio:\n\
          1. Cambia siempre el valor guardado con una condición, como el `update` de Ana. Añade \
          restricciones, que son reglas que impone la base de datos. Da una clave a cada petición, para \
          reconocer su reintento. Suele bastar. La receta está en docs/sql-shop.md.";
     ADVICE_ROW_LOCK:
-        "2. If you must read first, read with `for update`. This row lock makes the next buyer wait \
-         until your transaction ends.",
+        "2. If you must read first, read with `for update`. This row lock makes the next buyer wait until \
+         your transaction ends.",
         "2. Si debes leer antes, lee con `for update`. Este bloqueo de fila hace esperar al siguiente \
          comprador hasta que termina tu transacción.";
     ADVICE_DISTRIBUTED_LOCK:
-        "3. Add a distributed lock, such as that of the lock cluster, only if the work is \
-         too long for a transaction, or your programs share no database. Such a lock can expire, so check \
-         each write, too.",
+        "3. Add a distributed lock, such as that of the lock cluster, only if the work is too long for a \
+         transaction, or your programs share no database. Such a lock can expire, so check each write, too.",
         "3. Añade un bloqueo distribuido, como el del clúster, solo si el trabajo es demasiado largo para \
          una transacción, o tus programas no comparten base de datos. Ese bloqueo puede caducar, así que \
          controla también cada escritura.";
@@ -132,9 +131,10 @@ fn guess_for_calls(calls: u64) -> usize {
 }
 
 async fn sell(harness: &Harness, strategy: Strategy, concurrency: u32) -> anyhow::Result<Sale> {
-    let mut plan = harness.create_event(strategy, BUYERS).await?;
+    let mut plan = harness::sale("slow-work", strategy, BUYERS);
     plan.charge_strategy = Some(SAME_CHARGE_STRATEGY);
     plan.fault = Some(fault(FAULT_POINT, WORK_DELAY)?);
+    let plan = harness.create_event(plan).await?;
 
     let before = harness.shop.faults().await?;
     let buy = async |buyer| drop(harness.buy_with_retries(&plan.burst_order(buyer)).await);

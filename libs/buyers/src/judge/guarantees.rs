@@ -76,6 +76,7 @@ impl Guarantees {
     /// at risk only if a request can be repeated.
     pub(super) fn cover(self, evidence: &Evidence, contention: Contention) -> bool {
         let risks_money = contention.double_clicks > 0
+            || (matches!(evidence.race, Race::Stepped { .. }) && evidence.plan.clicks > 1)
             || evidence.plan.storm.is_some()
             || evidence.plan.payment_key() == PaymentKey::Fresh
             || matches!(evidence.race, Race::DuplicatePayment | Race::LostReply);

@@ -65,6 +65,16 @@ pub(super) fn check(evidence: &Evidence, contention: Contention, checks: &Checks
             };
             (Id::Race, Seats, result)
         }
+        Race::Stepped { has_competed, has_one_instance } => {
+            let result = match (has_competed, has_one_instance) {
+                (true, _) => says(Pass, "both purchases had begun their critical section before one wrote"),
+                (false, true) => {
+                    says(Untested, "only one instance was up, so no purchase waited in the lock cluster")
+                }
+                (false, false) => says(Untested, "one purchase had written before the other read or waited"),
+            };
+            (Id::Race, if evidence.plan.clicks > 1 { Money } else { Seats }, result)
+        }
         Race::Election(timeline) => match election::check(&evidence.burst.records, timeline) {
             Err(why) => (Id::Election, Seats, says(Unknown, why)),
             Ok(description) => (Id::Election, Seats, (Pass, description)),

@@ -7,32 +7,12 @@ use std::time::Duration;
 
 use lock_api::LogTail;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 
 use super::{REQUEST_TIMEOUT, Shop, ShopError};
+use crate::topology::{ClusterView, Topology};
 
 const STREAM_UNAVAILABLE: &str =
     "GET /v1/stream does not work, and the shop keeps a member partitioned only while it is open";
-
-/// The lock cluster, as the box office last saw it.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Cluster {
-    pub(crate) leader: Option<u64>,
-    pub(crate) term: u64,
-    pub(crate) voters: usize,
-    /// The leader and the voters that respond to it.
-    pub(crate) connected_ids: Vec<u64>,
-    /// The members that the box office knows. Only their number matters here.
-    pub(crate) nodes: Vec<IgnoredAny>,
-}
-
-impl Cluster {
-    /// Whether all voters are connected to the leader.
-    pub(crate) fn is_fully_connected(&self) -> bool {
-        self.connected_ids.len() == self.voters
-    }
-}
 
 /// An open stream to the box office that owns injected faults. They end 5 seconds after it is dropped.
 #[derive(Debug)]
@@ -47,19 +27,14 @@ impl Shop {
     pub const ROUND_TRIP: &'static str = "raft.round-trip";
 
     /// Returns the lock cluster's state from the box office's next poll, not from its cache.
-    pub(crate) async fn cluster(&self) -> Result<Cluster, ShopError> {
-        #[derive(Deserialize)]
-        struct Topology {
-            cluster: Cluster,
-        }
-
+    pub async fn cluster(&self) -> Result<ClusterView, ShopError> {
         let topology: Topology = self.get("reading the lock cluster", "/v1/topology?fresh=true").await?;
         Ok(topology.cluster)
     }
 
     /// Returns the leader, as the box office last saw it.
     pub async fn leader(&self) -> Result<Option<u64>, ShopError> {
-        Ok(self.topology().await?["cluster"]["leader"].as_u64())
+        Ok(self.topology().await?.cluster.leader)
     }
 
     /// Returns the end of each reachable member's Raft log.

@@ -1,7 +1,7 @@
-//! The [`Shop`] client's requests for fault injection and breakpoints.
+//! The [`Shop`] client's requests for fault injection.
 //!
 //! A *fault point* is a named hook in a service. Once *armed*, it applies an effect, such as a delay or an
-//! error, to passing requests. A *breakpoint* pauses one request inside a critical section.
+//! error, to passing requests.
 
 use std::fmt;
 
@@ -9,8 +9,6 @@ use reqwest::Method;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use service_kit::breakpoints::BreakpointSettings;
-use ticketing_types::stepping::Step;
 
 use super::{Shop, ShopError};
 
@@ -87,12 +85,5 @@ impl Shop {
     pub async fn disarm(&self, point: &str) -> Result<(), ShopError> {
         let request = self.request(Method::DELETE, &format!("/v1/faults/{point}"));
         self.send("ending a fault", request).await
-    }
-
-    /// Sets or renews the breakpoints with this name. If their request is waiting, returns the step that it
-    /// stopped after.
-    pub async fn order(&self, name: &str, orders: &BreakpointSettings) -> Result<Option<Step>, ShopError> {
-        let request = self.request(Method::PUT, &format!("/v1/breakpoints/{name}"));
-        self.send("setting a breakpoint", request.json(orders)).await
     }
 }

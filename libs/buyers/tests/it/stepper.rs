@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::routing::put;
-use buyers::{Shop, ShopError, Stepper, Stop};
+use buyers::{Shop, ShopError, Stepper};
 use service_kit::breakpoints::BreakpointSettings;
 use ticketing_types::stepping::Step;
 use tokio::net::TcpListener;
@@ -49,11 +49,6 @@ impl Recorder {
     }
 }
 
-/// Returns the settings that stop a request after this step, without pausing its keep-alives.
-fn wait_at(step: &str) -> BreakpointSettings {
-    BreakpointSettings { wait_at: vec![step.to_owned()], pause: false, drop_reply_at: None }
-}
-
 #[tokio::test]
 async fn the_latest_breakpoint_is_renewed_until_the_stepper_is_dropped() {
     let mut recorder = Recorder::start(StatusCode::OK).await;
@@ -63,13 +58,15 @@ async fn the_latest_breakpoint_is_renewed_until_the_stepper_is_dropped() {
         let _alive_tx = alive_tx;
         pending::<()>().await;
     };
-    let stepper =
-        Stepper::start(&recorder.shop, Stop::KeepingLock("lock"), request).await.expect("a stepper");
-    assert_eq!(recorder.orders.borrow().first(), Some(&wait_at("lock")));
+    let stepper = Stepper::start(&recorder.shop, "inventory", BreakpointSettings::at("lock"), request)
+        .await
+        .expect("a stepper");
+    assert_eq!(recorder.orders.borrow().first(), Some(&BreakpointSettings::at("lock")));
 
     // The new settings arrive twice: immediately, and as a renewal.
-    stepper.run_to(Stop::LosingLock("read")).await.expect("new orders");
-    recorder.wait_for_orders(&BreakpointSettings { pause: true, ..wait_at("read") }, 2).await;
+    let paused = BreakpointSettings { pause: true, ..BreakpointSettings::at("read") };
+    stepper.set(paused.clone()).await.expect("new orders");
+    recorder.wait_for_orders(&paused, 2).await;
     assert!(!recorder.orders.borrow().contains(&BreakpointSettings::default()));
 
     // The default settings remove the breakpoint.
@@ -90,7 +87,7 @@ async fn a_refused_breakpoint_is_removed_and_its_request_is_not_sent() {
         pending::<()>()
     };
 
-    let result = Stepper::start(&recorder.shop, Stop::KeepingLock("read"), request).await;
+    let result = Stepper::start(&recorder.shop, "inventory", BreakpointSettings::at("read"), request).await;
 
     assert!(matches!(result, Err(ShopError::Rejected { status: 403, .. })), "{result:?}");
     assert!(!is_sent);
@@ -101,8 +98,9 @@ async fn a_refused_breakpoint_is_removed_and_its_request_is_not_sent() {
 async fn a_wait_without_a_step_ends_at_its_deadline_or_with_the_request() {
     let recorder = Recorder::start(StatusCode::OK).await;
     let (result_tx, result_rx) = oneshot::channel();
-    let stepper =
-        Stepper::start(&recorder.shop, Stop::KeepingLock("read"), |_| result_rx).await.expect("a stepper");
+    let stepper = Stepper::start(&recorder.shop, "inventory", BreakpointSettings::at("read"), |_| result_rx)
+        .await
+        .expect("a stepper");
 
     timeout(DEADLINE, stepper.wait(Duration::ZERO))
         .await

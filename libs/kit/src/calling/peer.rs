@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 
 use crate::calling::header_check::HeaderCheck;
 pub use crate::calling::http_client::{causes, http_client, http_client_builder, shared_tls_client_builder};
-use crate::calling::instances::{Instances, is_dns_url};
+use crate::calling::instances::{Instances, chosen_index, is_dns_url};
 use crate::calling::outgoing::{NoResponse, Outgoing};
 use crate::calling::retries::Attempts;
 use crate::observing::traces;
@@ -318,7 +318,8 @@ impl Call<'_> {
         instances.wait_for_search().await;
         instances.identify_once(http).await;
 
-        let call_number = self.peer.next_call_number(self.call_site);
+        let call_number =
+            chosen_index(&self.request.headers).unwrap_or_else(|| self.peer.next_call_number(self.call_site));
         let mut request = self.request.clone();
         let is_write = !request.method.is_safe();
         traces::propagate(&mut request.headers);

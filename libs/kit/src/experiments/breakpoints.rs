@@ -42,6 +42,13 @@ pub struct BreakpointSettings {
     pub drop_reply_at: Option<String>,
 }
 
+impl BreakpointSettings {
+    /// Returns the settings that only stop a request at this breakpoint.
+    pub fn at(breakpoint: &str) -> Self {
+        Self { wait_at: vec![breakpoint.to_owned()], ..Self::default() }
+    }
+}
+
 /// The settings under one name, and the progress of the request that uses them.
 #[derive(Debug)]
 struct State {

@@ -128,7 +128,10 @@ async fn the_lock_alone_may_oversell_only_if_a_holder_has_lost_its_lock() {
 
     for_each_concurrent(cases, async |(strategy, service, rule, has_metrics, expected_status)| {
         let point = json!({ "point": format!("{service}.critical-section"), "rule": rule });
-        let topology = json!({ "services": [{ "name": "inventory", "instances": [{ "url": instance }] }] });
+        let topology = json!({
+            "services": [{ "name": "inventory", "instances": [{ "url": instance, "health": "up" }] }],
+            "cluster": buyers::topology::ClusterView::default(),
+        });
         let proxy = ShopProxy::start_editing(move |path, body| {
             if path == "/v1/faults" {
                 *body = json!({ "points": [point] });

@@ -9,7 +9,9 @@
 //! the redirects to `/buy`.
 
 use axum::http::{HeaderMap, Method, Version, header};
-use ticketing_types::header::{BREAKPOINTS, CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};
+use ticketing_types::header::{
+    BREAKPOINTS, CHARGE_STRATEGY, FAULT, INSTANCE_INDEX, LOCK_STRATEGY, PAYMENT_KEY,
+};
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 use crate::public_url::is_loopback;
@@ -60,6 +62,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/v1/rounds", Anyone),
     (Method::GET, "/v1/rounds/{id}", Anyone),
     (Method::POST, "/v1/rounds", Presenter),
+    (Method::GET, "/v1/experiments", Anyone),
     (Method::PUT, "/v1/lab", Presenter),
     (Method::GET, "/v1/room", Anyone),
     (Method::DELETE, "/v1/stage", Presenter),
@@ -107,7 +110,8 @@ pub(crate) fn is_local(version: Version, headers: &HeaderMap) -> bool {
         && host.is_some_and(|host| is_loopback(&format!("http://{host}")))
 }
 
-/// Whether the headers ask for no fault, no breakpoints, and no setting that can oversell or charge twice.
+/// Whether the headers ask for no fault, breakpoint or instance, and no setting that can oversell or charge
+/// twice.
 fn has_only_safe_headers(headers: &HeaderMap) -> bool {
     // A header may be missing, or be sent several times. A value that cannot be read does not count as safe.
     let all_values = |name: &str, is_safe: fn(&str) -> bool| {
@@ -115,6 +119,7 @@ fn has_only_safe_headers(headers: &HeaderMap) -> bool {
     };
     all_values(FAULT, str::is_empty)
         && !headers.contains_key(BREAKPOINTS)
+        && !headers.contains_key(INSTANCE_INDEX)
         && all_values(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::never_oversells))
         && all_values(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::never_charges_twice))
         && all_values(PAYMENT_KEY, |text| text.parse() == Ok(PaymentKey::Stable))
@@ -150,6 +155,7 @@ mod tests {
             (FAULT, "", Anyone),
             (FAULT, "inventory.after-hold=exit", Presenter),
             (BREAKPOINTS, "inventory.ana", Presenter),
+            (INSTANCE_INDEX, "0", Presenter),
         ];
         for (name, value, expected) in cases {
             assert_eq!(caller_with(name, value), expected, "{name}: {value}");

@@ -22,6 +22,7 @@ use std::time::Duration;
 use axum::extract::{FromRef, State};
 use axum::middleware::from_fn_with_state;
 use axum::{Json, Router};
+use buyers::topology::Topology;
 use serde::Deserialize;
 use service_kit::{ApiQuery, Secret};
 use utoipa::{IntoParams, OpenApi};
@@ -32,7 +33,6 @@ pub(crate) use self::curl_examples::CurlExamples;
 pub(crate) use self::ignored::KnownInput;
 pub(crate) use self::load_shedding::add_load_shedding;
 pub(crate) use self::origin::add_origin_to_document;
-use crate::domain::topology::Topology;
 use crate::page_files::PageFiles;
 use crate::stage::{self, Stage};
 use crate::state::AppState;
@@ -125,5 +125,5 @@ async fn topology(State(state): State<AppState>, ApiQuery(query): ApiQuery<Topol
     let cluster = state.topology.borrow().cluster.clone();
     // Use the services' live health, which is newer than the last check: failed requests also update it.
     let services = state.services.iter().map(|service| service.view()).collect();
-    Json(Topology { services, cluster, database_mismatch: None })
+    Json(Topology { services, cluster })
 }

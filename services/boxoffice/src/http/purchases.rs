@@ -2,6 +2,8 @@
 //!
 //! A sale (a 201 response) is also reported to the stage, which holds the state of the presenter's page.
 
+use std::time::Instant;
+
 use axum::Router;
 use axum::body::{Bytes, to_bytes};
 use axum::extract::{Request, State};
@@ -9,15 +11,16 @@ use axum::http::response::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
+use buyers::PurchaseResponse;
 use service_kit::{Outgoing, Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
-use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, LOCK_STRATEGY};
+use ticketing_types::header::{BREAKPOINTS, CHARGE_STRATEGY, IDEMPOTENCY_KEY, LOCK_STRATEGY};
 use ticketing_types::purchase_api::{PurchaseHeaders, PurchaseResponses};
 use ticketing_types::{Cart, IdempotencyKey, PurchaseId};
 
 use super::ignored::{Ignored, Parsed};
 use crate::load_shedding::PurchaseHashes;
-use crate::stage::{Stage, room_strategies};
+use crate::stage::{Stage, is_watched, room_strategies};
 use crate::state::AppState;
 use crate::{example, upstream};
 
@@ -46,15 +49,28 @@ pub(super) async fn buy(
     request: Request,
 ) -> Result<Response, Problem> {
     // Each instance protects its own sales, but only the box office sees all instances of checkout.
-    if let Some(mismatch) = state.topology.borrow().database_mismatch.clone() {
+    if let Some(mismatch) = state.database_mismatch.borrow().clone() {
         return Err(mismatch.into());
     }
     let _in_flight = state.shedder.start_purchase()?;
     let mut request = upstream::to_outgoing(request).await?;
     request.response_len_max = RESPONSE_LEN_MAX;
     let key = idempotency_key(&request.headers);
-    let Prepared { purchase_hashes, ignored } = prepare(&state, &stage, &mut request, key.as_ref()).await?;
+    let prepared = prepare(&state, &stage, &mut request, key.as_ref()).await?;
+    if prepared.watched.is_none() {
+        return forward(state.clone(), stage, request, key, prepared).await;
+    }
+    // The judge needs this response even if the buyer disconnects.
+    stage.tasks().finish(forward(state.clone(), stage.clone(), request, key, prepared)).await
+}
 
+async fn forward(
+    state: AppState,
+    stage: Stage,
+    request: Outgoing,
+    key: Option<IdempotencyKey>,
+    Prepared { purchase_hashes, ignored, watched }: Prepared,
+) -> Result<Response, Problem> {
     // Forward the request to checkout. If its event is sold out, it may first have to wait for a permit. It
     // is repeatable only if it has an idempotency key, by which checkout deduplicates it.
     let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
@@ -62,11 +78,22 @@ pub(super) async fn buy(
         Some(hashes) => state.shedder.admit(hashes).await,
         None => Ok(None),
     };
+    let sent_at = Instant::now();
     let response = match admission {
         Ok(_permit) => state.checkout().send(&request, is_repeatable).await?,
         Err(overloaded) => overloaded.into_response(),
     };
     let (head, body) = buffer_response(ignored.attach_to(response)).await?;
+
+    if let (Some(order), Some(key)) = (watched, &key) {
+        stage.watch(
+            order,
+            key,
+            &request.headers,
+            sent_at,
+            PurchaseResponse::from_parts(head.status, &head.headers, &body),
+        );
+    }
 
     // Show the sale on the pages. A replay counts too, because the first response may have been lost.
     if head.status == StatusCode::CREATED
@@ -88,6 +115,8 @@ struct Prepared {
     purchase_hashes: Option<PurchaseHashes>,
     /// The body's unknown fields, for the response header `Ignored-Input`.
     ignored: Ignored,
+    /// The order, if the stage must keep it as evidence. A purchase with breakpoints has its own.
+    watched: Option<BuyTickets>,
 }
 
 /// Handles the special events in a cart: rejects one that the presenter is selling step by step, creates
@@ -112,7 +141,9 @@ async fn prepare(
         example::create_events(state.inventory(), &order.items).await?;
     }
     add_room_strategies(&mut request.headers, &order.items);
-    Ok(Prepared { purchase_hashes, ignored })
+    let is_evidence =
+        is_watched(&order.items.lines()[0].event_id) && !request.headers.contains_key(BREAKPOINTS);
+    Ok(Prepared { purchase_hashes, ignored, watched: is_evidence.then_some(order) })
 }
 
 /// Handles the other methods of `/v1/purchases`, without requiring a token. A newcomer expects `GET` to list
@@ -123,9 +154,9 @@ pub(super) fn other_methods() -> Router {
 
 async fn method_not_allowed(request: Request) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed").detail(format!(
-        "{} is not allowed at /v1/purchases. There is no public list, because anyone who knows a \
-         purchase's id can read and cancel it. To read your own purchase, GET the `Location` of its \
-         response, or send the same POST again with the same Idempotency-Key",
+        "{} is not allowed at /v1/purchases. There is no public list, because anyone who knows a purchase's \
+         id can read and cancel it. To read your own purchase, GET the `Location` of its response, or send \
+         the same POST again with the same Idempotency-Key",
         request.method()
     ))
 }

@@ -15,6 +15,7 @@ use super::domain::audience::Audience;
 use super::domain::lab::LabView;
 use super::domain::pages::Pages;
 use super::domain::sales::Sales;
+use super::workers::experiments::Experiments;
 use super::workers::page_faults::PageFaults;
 use super::workers::room::Room;
 use super::workers::rounds::Rounds;
@@ -34,6 +35,8 @@ pub(crate) struct Stage(Arc<Inner>);
 pub(crate) struct Inner {
     /// The services behind the box office, and their health.
     pub(super) app: AppState,
+    /// The verdicts on the recent experiments. Clearing the stage keeps them, like their sales.
+    pub(super) experiments: Experiments,
     /// The recent load tests.
     pub(super) rounds: Rounds,
     /// The workshop experiment that the page shows. A new round ends it.
@@ -69,14 +72,15 @@ impl Deref for Stage {
 impl Stage {
     /// Creates an empty stage. The buyers of its rounds buy from `shop`, which is this box office.
     pub(crate) fn new(app: AppState, shop: Shop) -> Self {
-        let sales = Sales::default();
+        let (sales, experiments) = (Sales::default(), Experiments::new(&shop));
         Self(Arc::new(Inner {
-            rounds: Rounds::new(shop, app.clone(), sales.clone()),
+            rounds: Rounds::new(shop, app.clone(), sales.clone(), experiments.clone()),
             room: Room::new(app.clone(), sales.clone()),
             sales,
             app,
             lab: watch::Sender::default(),
-            scenes: Scenes::default(),
+            scenes: Scenes::new(experiments.clone()),
+            experiments,
             audience: Mutex::default(),
             cleared_at: watch::Sender::default(),
             pages: Pages::default(),

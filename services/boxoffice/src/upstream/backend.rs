@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::{HeaderValue, header};
+use buyers::topology::{Health, InstanceView};
 use service_kit::instances::{Instance, Status};
 use service_kit::{NoResponse, Outgoing};
 
 use super::filter::headers_for_client;
-use crate::domain::topology::{Health, InstanceView};
 
 /// One instance of a service, or one member of the lock cluster.
 pub(crate) struct Backend {

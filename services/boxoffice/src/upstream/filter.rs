@@ -7,12 +7,12 @@ use reqwest::Url;
 use service_kit::extract::read_body;
 use service_kit::{Outgoing, Problem};
 use ticketing_types::header::{
-    BREAKPOINTS, CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, IGNORED_INPUT, LOCK_STRATEGY,
-    PAYMENT_KEY, TRACEPARENT,
+    BREAKPOINTS, CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, IGNORED_INPUT, INSTANCE_INDEX,
+    LOCK_STRATEGY, PAYMENT_KEY, TRACEPARENT,
 };
 
 /// Request headers that the services read. The others are for this connection or for the box office.
-const REQUEST_HEADERS: [&str; 8] = [
+const REQUEST_HEADERS: [&str; 9] = [
     "content-type",
     IDEMPOTENCY_KEY,
     LOCK_STRATEGY,
@@ -20,6 +20,7 @@ const REQUEST_HEADERS: [&str; 8] = [
     PAYMENT_KEY,
     FAULT,
     BREAKPOINTS,
+    INSTANCE_INDEX,
     TRACEPARENT,
 ];
 /// Response headers that the services send to clients.

@@ -13,13 +13,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use buyers::topology::{ClusterView, Health, InstanceView, NodeView};
 use database_ids::Mismatch;
 use futures::future::{join_all, pending};
 use lock_api::{ClusterStatus, Lock, LockList};
 use serde::Deserialize;
 use service_kit::{Outgoing, repeat};
 
-use crate::domain::topology::{ClusterView, Health, InstanceView, NodeView, most_contended};
+use crate::domain::topology::most_contended;
 use crate::state::AppState;
 use crate::upstream::{Backend, Upstream};
 
@@ -47,15 +48,16 @@ async fn probe_all(state: &AppState, interval: Duration) -> Result<(), Infallibl
         never = keep_polling => never,
     };
 
+    state.database_mismatch.send_replace(Mismatch::find(state.services.iter().map(|service| &service.peer)));
     state.topology.send_modify(|topology| {
         topology.services = state.services.iter().map(Upstream::view).collect();
-        topology.database_mismatch = Mismatch::find(state.services.iter().map(|service| &service.peer));
         let results = state.lock_cluster.backends().into_iter().zip(http_statuses);
         for (view, (node, http_status)) in topology.cluster.nodes.iter_mut().zip(results) {
             view.instance = instance_view(&node, http_status);
         }
     });
-    state.log.checked(&state.topology.borrow());
+    let unready_reasons = state.unready_reasons();
+    state.log.checked(&state.topology.borrow(), &unready_reasons);
     Ok(())
 }
 

@@ -9,9 +9,10 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use buyers::{Plan, RunId, Shop, Stepper, Stop, Tether};
+use buyers::{Plan, RunId, Shop, Stepper, Tether};
+use lock_api::Lock;
 use reqwest::header::HeaderMap;
-use serde_json::Value;
+use service_kit::breakpoints::BreakpointSettings;
 use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
 use ticketing_types::stepping::Step;
@@ -24,7 +25,7 @@ use crate::harness::wait_until;
 
 /// With port 0, the system chooses a free one.
 const FREE_PORTS: &str = "--port=0 --checkout-ports=0,0 --inventory-ports=0,0 --billing-ports=0,0 \
-                          --gateway-port=0 --lock-client-ports=0,0,0 --lock-peer-ports=0,0,0";
+    --gateway-port=0 --lock-client-ports=0,0,0 --lock-peer-ports=0,0,0";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A shop in a child process. Dropping it kills the process.
@@ -91,18 +92,15 @@ impl SeparateShop {
                 inventory.post(path + "/confirm").retry_for::<ConfirmedHold>(REQUEST_TIMEOUT).await?;
             Ok(confirmed.body.tickets.len())
         };
-        Ok(Stepper::start(&instance, Stop::KeepingLock("read"), request).await?)
+        Ok(Stepper::start(&instance, "inventory", BreakpointSettings::at("read"), request).await?)
     }
 
     /// Reads a lock from the lock cluster. The read is linearizable, so a deposed leader cannot respond to
     /// it.
     pub(super) async fn raft_lock(&self, name: &str) -> anyhow::Result<RaftLock> {
-        let lock: Value = self.box_office.get("reading a lock", &format!("/v1/locks/{name}")).await?;
-        let token = lock["holder"]["fencing_token"].as_u64();
-        Ok(RaftLock {
-            token: token.map(|token| token.to_string()),
-            has_waiter: lock["waiters"][0].is_object(),
-        })
+        let lock: Lock = self.box_office.get("reading a lock", &format!("/v1/locks/{name}")).await?;
+        let token = lock.holder.map(|holder| holder.fencing_token.to_string());
+        Ok(RaftLock { token, has_waiter: !lock.waiters.is_empty() })
     }
 
     pub(super) async fn wait_for_leader(&self) -> anyhow::Result<u64> {
@@ -115,9 +113,7 @@ impl SeparateShop {
         let new_leader = std::sync::OnceLock::new();
         let has_new_leader = async || {
             // A cached topology could name the leader from before Ana's grant.
-            let topology: Value =
-                self.box_office.get("reading the leader", "/v1/topology?fresh=true").await?;
-            match topology["cluster"]["leader"].as_u64() {
+            match self.box_office.cluster().await?.leader {
                 Some(id) if Some(id) != old_leader => Ok(new_leader.set(id).is_ok()),
                 _ => Ok(false),
             }
@@ -140,6 +136,6 @@ pub(super) type Buyer = Stepper<Result<usize, CallError>>;
 
 /// Whether the request acquired the lock, read that the seat is free, and is still paused there.
 pub(super) async fn has_lock(buyer: &Buyer) -> anyhow::Result<bool> {
-    let step = buyer.step().await?;
+    let step = buyer.report().await?.map(|report| report.step);
     Ok(!buyer.has_ended() && matches!(step, Some(Step::ReadStock { available: 1, .. })))
 }

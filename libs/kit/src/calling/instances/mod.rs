@@ -42,8 +42,15 @@ use self::instance::{CallerName, KnownInstances};
 use crate::calling::outgoing::Outgoing;
 use crate::input;
 
+/// The header by which an experiment chooses among a service's healthy instances, counted from 0.
+pub const INSTANCE_INDEX: &str = "instance-index";
 /// How long a request waits for the first discovery result after startup.
 const FIRST_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the value of [`INSTANCE_INDEX`].
+pub fn chosen_index(headers: &HeaderMap) -> Option<usize> {
+    headers.get(INSTANCE_INDEX)?.to_str().ok()?.parse().ok()
+}
 
 /// The instances of one service. Dropping it stops discovery and health checks.
 #[derive(Debug)]
@@ -195,7 +202,7 @@ impl Instances {
 
     /// Returns the instances in the order in which a call tries them. The healthiest come first, rotated by
     /// `call_number`. The others follow as fallbacks, because they may have recovered.
-    pub(crate) fn round_robin(&self, call_number: usize) -> Vec<Arc<Instance>> {
+    pub fn round_robin(&self, call_number: usize) -> Vec<Arc<Instance>> {
         let mut ranked: Vec<_> =
             self.list().into_iter().map(|instance| (instance.status(), instance)).collect();
         ranked.sort_by_key(|(status, _)| *status);

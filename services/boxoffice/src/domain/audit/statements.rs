@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use serde::Serialize;
+use ticketing_types::audit::Statement;
 use ticketing_types::checkout::CheckoutRecords;
 use ticketing_types::gateway::{EntryKind, Ledger, LedgerTotals};
 use ticketing_types::{Buyer, Money, examples};
@@ -24,20 +25,6 @@ const LISTED_BUYERS_MAX: usize = 100;
 pub(crate) struct Statements {
     /// Sorted by buyer.
     pub(crate) statements: Vec<Statement>,
-}
-
-/// One buyer's charges and refunds. Amounts cover whole purchases, including seats for other events.
-#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
-pub(crate) struct Statement {
-    buyer: Buyer,
-    /// All charges, including refunded ones. An authorization counts even if it is voided or never captured.
-    charges: Vec<Money>,
-    /// The total refunded. Absent if nothing was refunded.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    refunded: Option<Money>,
-    /// The total of voided or expired authorizations, which the buyer does not pay. Absent if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    voided: Option<Money>,
 }
 
 impl Statements {
@@ -60,7 +47,7 @@ impl Statements {
             payments.extend(ledger.get(purchase.id.as_str()));
         }
 
-        let charged = buyers.into_iter().filter_map(|buyer| Statement::new(buyer, &payments_by_buyer[buyer]));
+        let charged = buyers.into_iter().filter_map(|buyer| statement(buyer, &payments_by_buyer[buyer]));
         let mut statements: Vec<_> = charged.take(LISTED_BUYERS_MAX).collect();
         statements.sort_by(|one, other| one.buyer.cmp(&other.buyer));
         Ok(Self { statements })
@@ -77,28 +64,26 @@ impl Statements {
     }
 }
 
-impl Statement {
-    /// Returns `None` if the buyer was not charged.
-    fn new(buyer: &Buyer, payments: &[&LedgerTotals]) -> Option<Self> {
-        let mut charges = Vec::new();
-        let mut refunded_minor = 0_i64;
-        let mut voided_minor = 0_i64;
-        for totals in payments {
-            let is_charge = |kind| matches!(kind, EntryKind::Authorize | EntryKind::Capture);
-            let Some(charge) = totals.entries.iter().find(|entry| is_charge(entry.kind)) else { continue };
-            charges.extend((0..charges_in(totals)).map(|_| charge.amount));
-            refunded_minor = refunded_minor.saturating_add(totals.refunded_minor);
-            let voided = charge.amount.amount_minor().saturating_mul(totals.voided_authorizations);
-            voided_minor = voided_minor.saturating_add(voided);
-        }
-
-        let currency = charges.first()?.currency();
-        let total = |minor| Money::new(minor, currency).ok().filter(|_| minor > 0);
-        Some(Self {
-            buyer: buyer.clone(),
-            charges,
-            refunded: total(refunded_minor),
-            voided: total(voided_minor),
-        })
+/// Returns `None` if the buyer was not charged.
+fn statement(buyer: &Buyer, payments: &[&LedgerTotals]) -> Option<Statement> {
+    let mut charges = Vec::new();
+    let mut refunded_minor = 0_i64;
+    let mut voided_minor = 0_i64;
+    for totals in payments {
+        let is_charge = |kind| matches!(kind, EntryKind::Authorize | EntryKind::Capture);
+        let Some(charge) = totals.entries.iter().find(|entry| is_charge(entry.kind)) else { continue };
+        charges.extend((0..charges_in(totals)).map(|_| charge.amount));
+        refunded_minor = refunded_minor.saturating_add(totals.refunded_minor);
+        let voided = charge.amount.amount_minor().saturating_mul(totals.voided_authorizations);
+        voided_minor = voided_minor.saturating_add(voided);
     }
+
+    let currency = charges.first()?.currency();
+    let total = |minor| Money::new(minor, currency).ok().filter(|_| minor > 0);
+    Some(Statement {
+        buyer: buyer.clone(),
+        charges,
+        refunded: total(refunded_minor),
+        voided: total(voided_minor),
+    })
 }

@@ -1,10 +1,12 @@
 //! The body of `PUT /v1/lab`. A lab is a workshop experiment that runs in a terminal. It sends its question
 //! and result to the box office, so that the web page can show them.
 
+use buyers::scene::Scene;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+use super::experiment::Experiment;
 use super::question::Question;
 
 /// The id prefix of a poll that comes from a lab.
@@ -51,6 +53,13 @@ struct LabScene {
 }
 
 impl LabView {
+    /// Returns the verdicts on its scenes, which the lab has had judged.
+    pub(crate) fn experiments(&self) -> impl Iterator<Item = Option<Experiment>> {
+        self.scenes
+            .iter()
+            .map(|it| Experiment::of_scene("paused-holder", &Scene::deserialize(&it.scene).ok()?))
+    }
+
     /// Returns the id of the lab's poll, if the lab has chosen one.
     pub(super) fn poll_id(&self) -> Option<String> {
         self.id.map(|id| format!("{LAB_PREFIX}{id}"))

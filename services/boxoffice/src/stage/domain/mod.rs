@@ -2,7 +2,8 @@
 //!
 //! | module | what it is about |
 //! |---|---|
-//! | [`scene`] | two purchases that the presenter runs step by step |
+//! | [`experiment`] | the verdict on a round, a scene or another experiment |
+//! | [`votes`] | the guesses about a scene, in which the presenter runs two purchases step by step |
 //! | [`round`] | a crowd of simulated buyers, and its result |
 //! | [`room`], [`tally`] | an event that is sold to the phones, and its seats that were sold twice |
 //! | [`audience`], [`question`] | the phones, and the presenter's question to them |
@@ -13,12 +14,13 @@
 
 pub(crate) mod audience;
 mod ballots;
+pub(crate) mod experiment;
 pub(crate) mod lab;
 pub(crate) mod pages;
-mod poll;
+pub(crate) mod poll;
 pub(crate) mod question;
 pub(crate) mod room;
 pub(crate) mod round;
 pub(crate) mod sales;
-pub(crate) mod scene;
 pub(crate) mod tally;
+pub(crate) mod votes;

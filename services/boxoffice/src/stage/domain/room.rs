@@ -30,7 +30,7 @@ pub(crate) fn strategy(event: &EventId) -> Option<Strategy> {
 ///
 /// A charge strategy protects the buyer's idempotency keys, which all events share. So an unsafe one
 /// could also cause a double charge outside the room.
-fn safe_charge_strategy(seat_strategy: Strategy) -> ChargeStrategy {
+pub(crate) fn safe_charge_strategy(seat_strategy: Strategy) -> ChargeStrategy {
     let default_strategy = seat_strategy.default_charge_strategy();
     if default_strategy.never_charges_twice() { default_strategy } else { ChargeStrategy::Unique }
 }

@@ -47,6 +47,9 @@ pub(crate) struct StartRound {
     /// The random seed. The same seed generates the same buyers (default: 1).
     #[serde(default = "default_one")]
     pub(crate) seed: u64,
+    /// Whether the round only measures speed. The page then keeps the halls of other rounds (default: false).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_benchmark: bool,
     /// A second round, which starts as soon as this one has ended. Clearing the stage before that cancels it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) then: Option<Then>,
@@ -90,6 +93,7 @@ impl StartRound {
 
         Ok(Plan {
             seed: self.seed,
+            scenario: self.is_benchmark.then_some("speed"),
             charge_strategy: self.charge_strategy.as_deref().map(parse_charge_strategy).transpose()?,
             payment_key: self.payment_key,
             capacity: self.capacity,

@@ -18,7 +18,7 @@ use crate::stage::workers::page_faults;
     responses((status = 204, description = "Cleared"))
 )]
 pub(super) async fn clear(State(stage): State<Stage>) -> StatusCode {
-    stage.scenes.end(&stage.app).await;
+    stage.scenes.end().await;
     page_faults::disarm_all(&stage.page_faults, &stage.app).await;
     stage.rounds.clear();
     stage.sales.clear();

@@ -51,6 +51,7 @@ pub(super) async fn show(
         }
     }
 
+    lab.experiments().for_each(|experiment| stage.experiments.record(experiment));
     audience.sync_with_lab(&lab, Utc::now());
     stage.lab.send_replace(Some(lab));
     Ok(StatusCode::NO_CONTENT)

@@ -22,6 +22,7 @@ pub(crate) fn routes() -> OpenApiRouter<Stage> {
     OpenApiRouter::new()
         .routes(routes!(rounds::start, rounds::list))
         .routes(routes!(rounds::show))
+        .routes(routes!(rounds::experiments))
         .routes(routes!(lab::show))
         .routes(routes!(room::show))
         .routes(routes!(clear::clear))

@@ -6,6 +6,7 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use service_kit::{ApiJson, ApiPath, Problem};
 
+use crate::stage::domain::experiment::ExperimentList;
 use crate::stage::domain::round::{RoundList, RoundView, StartRound};
 use crate::stage::state::Stage;
 
@@ -70,4 +71,16 @@ pub(super) async fn show(
         Some(round) => Ok(Json(round)),
         None => Err(Problem::not_found(format!("there is no round {id}; only the last 50 are kept"))),
     }
+}
+
+/// List the verdicts on recent experiments.
+///
+/// An experiment is a round, a finished scene, the audience's sale, or a sale of the talk or of a lab. It
+/// passes only if its race took place. The box office forgets these verdicts when it restarts.
+#[utoipa::path(
+    get, path = "/v1/experiments", tag = "rounds", operation_id = "list_experiments",
+    responses((status = 200, body = ExperimentList, description = "Up to 200 verdicts"))
+)]
+pub(super) async fn experiments(State(stage): State<Stage>) -> Json<ExperimentList> {
+    Json(ExperimentList { experiments: stage.experiments.list().await })
 }

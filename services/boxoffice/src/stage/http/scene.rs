@@ -2,13 +2,14 @@
 
 use axum::extract::State;
 use axum::{Extension, Json};
+use buyers::scene::{Action, Setup};
 use serde::Deserialize;
 use service_kit::{ApiJson, ApiQuery, Problem, Remote};
 use utoipa::{IntoParams, ToSchema};
 
 use super::client_addr;
 use crate::stage::domain::pages::ForPage;
-use crate::stage::domain::scene::{Action, Setup, Vote};
+use crate::stage::domain::votes::Vote;
 use crate::stage::state::Stage;
 use crate::stage::workers::scenes::SceneView;
 
@@ -39,6 +40,8 @@ pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
 /// Start a scene.
 ///
 /// A scene is two real purchases of a new event that wait at breakpoints. It replaces the previous scene.
+///
+/// Its purchases go to different instances, if two are up.
 ///
 /// It ends after 5 idle minutes, or 30 minutes in total, and its purchases then run to completion. Between
 /// the write and charge steps, a seat is held for 10 minutes.

@@ -13,7 +13,9 @@ use parking_lot::Mutex;
 use service_kit::{Problem, Tasks};
 use ticketing_types::ProblemKind;
 
+use super::experiments::Experiments;
 use super::sales;
+use crate::stage::domain::experiment::Experiment;
 use crate::stage::domain::round::{RoundStatus, RoundView, StartRound};
 use crate::stage::domain::sales::Sales;
 use crate::state::AppState;
@@ -31,6 +33,7 @@ pub(crate) struct Rounds {
     pub(crate) tasks: Tasks,
     app: AppState,
     sales: Sales,
+    experiments: Experiments,
 }
 
 /// A running or finished round.
@@ -53,8 +56,8 @@ impl Round {
 
 impl Rounds {
     /// Creates an empty list of rounds, whose buyers will buy from `shop`.
-    pub(crate) fn new(shop: Shop, app: AppState, sales: Sales) -> Self {
-        Self { shop, history: Arc::default(), tasks: Tasks::default(), app, sales }
+    pub(crate) fn new(shop: Shop, app: AppState, sales: Sales, experiments: Experiments) -> Self {
+        Self { shop, history: Arc::default(), tasks: Tasks::default(), app, sales, experiments }
     }
 
     /// Starts a round, unless another one is running.
@@ -118,6 +121,8 @@ impl Rounds {
                 (RoundStatus::Failed, None, Some("the box office was stopped".to_owned()))
             }
         };
+
+        self.experiments.record(result.as_ref().map(|report| Experiment::of_round(plan.scenario(), report)));
 
         // There is one running round at a time, and it is the newest.
         let mut history = self.history.lock();

@@ -50,6 +50,7 @@ const ROUTES: &[(&str, &str, Caller)] = &[
     ("boxoffice", "GET /v1/rounds", Anyone),
     ("boxoffice", "POST /v1/rounds", Presenter),
     ("boxoffice", "GET /v1/rounds/{id}", Anyone),
+    ("boxoffice", "GET /v1/experiments", Anyone),
     ("boxoffice", "GET /v1/audit/{event_id}/statements", Presenter),
     ("boxoffice", "GET /v1/scene", Anyone),
     ("boxoffice", "PUT /v1/scene", Presenter),

@@ -77,5 +77,6 @@ async fn labs_3_and_8_report_a_lock_that_oversells() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_12_reports_a_lock_that_lets_both_clicks_buy() {
-    assert_reports_broken_lock("12", 2).await;
+    // The event's name has the strategy too.
+    assert_reports_broken_lock("12", 3).await;
 }

@@ -231,6 +231,34 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     assert_sql_of_lab_5(&printed);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn each_sale_of_a_lab_gets_a_record_with_its_name_and_verdict() {
+    let (shop, url) = shop_with_tokens().await;
+    for lab in ["5", "6", "12"] {
+        run_to_success(&[lab, "--target", &url]);
+    }
+    let fields = ["name", "strategy", "charge_strategy", "payment_key", "verdict"];
+    let describe = |record: &serde_json::Value| fields.map(|name| record[name].as_str().unwrap()).join(" ");
+    let mut records = Vec::from_iter(crate::stage::experiments::all(&shop.api).await.iter().map(describe));
+    shop.stop().await;
+
+    records.sort();
+    assert_eq!(
+        records,
+        [
+            "double-click raft none stable race reproduced",
+            "double-click raft raft-unfenced stable pass",
+            "lost-reply raft raft fresh race reproduced",
+            "lost-reply raft raft stable pass",
+            "paused-holder raft unique stable pass",
+            "paused-holder raft unique stable pass",
+            "paused-holder raft-unfenced unique stable race reproduced",
+            "paused-holder raft-unfenced unique stable race reproduced",
+        ]
+    );
+}
+
 /// Checks the printed steps of the two sales with a write check. Returns Ana's and Ben's fencing token in
 /// each.
 fn assert_steps_of_lab_5(printed: &str) -> Vec<[u64; 2]> {
@@ -275,7 +303,7 @@ fn assert_scenes_of_lab_5(received: &str, tokens: &[[u64; 2]]) {
     let lab = received.split("event: lab\ndata: ").nth(1).unwrap().lines().next().unwrap();
     let lab: Value = serde_json::from_str(lab).unwrap();
 
-    // A scene has a column per buyer, with three steps: lock, read and write.
+    // A scene has a column per buyer, whose first steps are the lock, the read and the write.
     const ANA: usize = 0;
     const BEN: usize = 1;
     const LOCK_STEP: usize = 0;
@@ -288,7 +316,7 @@ fn assert_scenes_of_lab_5(received: &str, tokens: &[[u64; 2]]) {
     for (index, (last_buyer, write, sold)) in sales.into_iter().enumerate() {
         let scene = &lab["scenes"][index]["scene"];
         let last = &scene["columns"][last_buyer];
-        assert_eq!(last["numbers"][WRITE_STEP], 6, "the last of six steps: {scene}");
+        assert_eq!(last["numbers"][WRITE_STEP], 8, "after all five steps of the other buyer: {scene}");
         assert_eq!(last["steps"][WRITE_STEP]["step"], write, "{scene}");
         assert_eq!(scene["result"]["sold"], sold, "{scene}");
 

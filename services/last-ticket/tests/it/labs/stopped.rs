@@ -113,6 +113,7 @@ async fn ctrl_c_at_a_question_closes_its_vote() {
     teacher.send_keys("\x03").await;
     teacher.wait_for_exit(EXIT_COULD_NOT_RUN).await;
     assert_eq!(is_closed().await, Some(true));
+    super::read_stream_until(&shop, "The lab was stopped before its result.").await;
     shop.stop().await;
 }
 

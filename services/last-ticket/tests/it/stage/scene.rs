@@ -10,12 +10,16 @@ use testkit::{DEADLINE, eventually};
 use ticketing_types::EventId;
 use ticketing_types::inventory::InventoryRecords;
 
+use super::experiments::verdict_of;
 use crate::support::AllInOne;
 use crate::support::client::{ApiClient, LONG_SESSION_TTL, Reply, assert_audit_passes, send_retrying};
 use crate::support::deployment::{Deployment, Topology};
 
 /// The index of the write among a column's steps. It follows the lock and the read.
 const WRITE: usize = 2;
+pub(super) const PASS: &str = "pass";
+pub(super) const DAMAGE: &str = "race reproduced";
+pub(super) const UNTESTED: &str = "race not reproduced";
 
 /// Starts a scene, retrying after a 503. `challenge` selects the race, and `protection` the defence.
 pub(crate) async fn start_retrying(
@@ -68,6 +72,74 @@ async fn finish(api: &ApiClient, clicks: &str) -> Value {
     wait_for_scene(api, "the result", |scene| scene["result"].is_object()).await
 }
 
+/// Lets the second purchase wait for the lock after the first one's read, and then completes both.
+async fn finish_after_waiting(api: &ApiClient) -> Value {
+    click(api, "aa").await;
+    act(api, "step-second").await.is(200);
+    complete_the_holder(api).await
+}
+
+async fn complete_the_holder(api: &ApiClient) -> Value {
+    act(api, "step-first").await.is(200);
+    wait_for_scene(api, "the write", |scene| scene["columns"][0]["steps"][WRITE].is_object()).await;
+    finish(api, "aabbbb").await
+}
+
+fn counts(scene: &Value) -> [i64; 3] {
+    ["sold", "oversold", "double_charged"].map(|name| scene["result"][name].as_i64().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_second_purchase_always_waits_in_the_lock_cluster() {
+    let shop = AllInOne::with_config(|config| config.session_ttl = LONG_SESSION_TTL).await;
+    let api = &shop.api;
+    for challenge in ["sell-twice", "pay-twice"].repeat(if testkit::is_thorough() { 10 } else { 3 }) {
+        start_retrying(api, challenge, "raft-unfenced", "stable").await.is(200);
+        click(api, "aa").await;
+        act(api, "step-second").await.is(200);
+        let has_waiter = async || {
+            let locks = api.get("/v1/locks").await.body["locks"].take();
+            locks.as_array()?.iter().any(|lock| lock["waiters_total"] == 1).then_some(())
+        };
+        eventually(DEADLINE, "a waiter in the lock cluster", has_waiter).await;
+        // Any action makes the box office read the lock.
+        act(api, "lose-reply").await.is(200);
+
+        let scene = complete_the_holder(api).await;
+        assert_eq!(scene["result"]["verdict"], PASS, "{scene}");
+        assert_eq!(verdict_of(api, &scene["event_id"]).await.unwrap(), PASS);
+    }
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn a_scene_passes_only_if_both_purchases_have_read_before_a_write_and_its_protection_held() {
+    let shop = AllInOne::on_sqlite().await;
+    let api = &shop.api;
+    for challenge in ["sell-twice", "pay-twice"] {
+        for (protection, raced) in [("none", DAMAGE), ("database", PASS)] {
+            for clicks in INTERLEAVINGS {
+                start_retrying(api, challenge, protection, "stable").await.is(200);
+                let scene = finish(api, &format!("{clicks}abab")).await;
+                let is_serial = clicks.ends_with("aa") || clicks.ends_with("bb");
+                assert_eq!(scene["result"]["verdict"], if is_serial { UNTESTED } else { raced }, "{scene}");
+            }
+        }
+    }
+    let with_lock = [
+        ("raft", "aaaaabbbbb", UNTESTED),
+        ("raft", "aaxbbbbbaaa", PASS),
+        ("raft-unfenced", "aaxbbbbbaaa", DAMAGE),
+    ];
+    for (protection, clicks, verdict) in with_lock {
+        start_retrying(api, "sell-twice", protection, "stable").await.is(200);
+        let scene = finish(api, clicks).await;
+        assert_eq!(scene["result"]["verdict"], verdict, "{scene}");
+    }
+    shop.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_reconnected_page_restarts_its_scene_and_keeps_the_votes() {
@@ -104,7 +176,7 @@ async fn a_reconnected_page_restarts_its_scene_and_keeps_the_votes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn the_steps_work_across_processes() {
-    let deployment = Deployment::start(Topology::Embedded).await;
+    let mut deployment = Deployment::start(Topology::Embedded).await;
     let api = &deployment.api;
 
     // The expired holder writes first, so its token is still the newest. Only the version stops Ben.
@@ -127,7 +199,8 @@ async fn the_steps_work_across_processes() {
     for (payment_key, charges) in [("fresh", 2), ("stable", 1)] {
         start_retrying(api, "pay-twice", "raft", payment_key).await.is(200);
         let scene = finish(api, "laaaaabbb").await;
-        assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": charges - 1 }));
+        assert_eq!(counts(&scene), [1, 0, charges as i64 - 1]);
+        assert_eq!(scene["result"]["verdict"], if charges == 1 { PASS } else { DAMAGE });
         assert_eq!(scene["statements"][0]["charges"].as_array().unwrap().len(), charges);
     }
 
@@ -141,8 +214,17 @@ async fn the_steps_work_across_processes() {
         assert_eq!(ana["steps"][WRITE]["step"], "refused_change");
         assert!(ana["sql"].as_str().unwrap().ends_with(condition), "{scene}");
         assert_eq!(ana["next_sql"], ana["sql"]);
-        assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": 0 }));
+        assert_eq!(counts(&scene), [1, 0, 0]);
     }
+
+    // On a single instance, Ben waits in its local queue, which says nothing about the lock cluster.
+    deployment.kill(("inventory", 2)).await;
+    let api = &deployment.api;
+    let has_one = async || (api.shop.topology().await.ok()?.services[1].instances_up() == 1).then_some(());
+    eventually(DEADLINE, "one instance of inventory", has_one).await;
+    start_retrying(api, "sell-twice", "raft-unfenced", "stable").await.is(200);
+    let result = finish_after_waiting(api).await["result"].take();
+    assert_eq!([&result["verdict"], &result["has_one_instance"]], [&json!(UNTESTED), &json!(true)]);
 }
 
 /// Every interleaving of two reads and two writes. A buyer's three clicks are the lock step, the read and the
@@ -174,7 +256,7 @@ async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it
             assert_eq!(early["answer"], "ticket", "{clicks}: {scene}");
             assert_eq!(late["steps"][WRITE]["step"].as_str(), write, "{clicks}: {scene}");
             assert_eq!(late["answer"], answer, "{clicks}: {scene}");
-            assert_eq!(scene["result"], json!({ "sold": sold, "oversold": sold - 1, "double_charged": 0 }));
+            assert_eq!(counts(&scene), [sold, sold - 1, 0]);
             assert!(early["sql"].as_str().unwrap().ends_with("where event_id = $event_id"), "{scene}");
         }
     }
@@ -216,6 +298,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     let audit = api.settled_audit(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap()).await;
     assert_audit_passes(&audit);
     assert_eq!(audit.sold, 1);
+    assert_eq!(verdict_of(api, &scene["event_id"]).await, None, "an interrupted scene has no verdict");
 
     // Voting is closed once the buyers have written.
     let vote = json!({ "voter": "a phone", "guess": true });

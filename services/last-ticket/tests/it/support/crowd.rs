@@ -157,6 +157,7 @@ pub(crate) fn order(strategy: Strategy, group: &'static str, index: u32, items: 
         charge_strategy: None,
         payment_key: None,
         fault: None,
+        instance_index: None,
     }
 }
 

@@ -2,22 +2,25 @@
 //! strategies that follow from them.
 
 use serde::{Deserialize, Serialize};
-use ticketing_types::{CallContext, ChargeStrategy, PaymentKey, Strategy};
+use ticketing_types::stepping::TIME_MAX;
+use ticketing_types::{ChargeStrategy, EventId, PaymentKey, Strategy};
 use utoipa::ToSchema;
+
+use crate::{Plan, RunId};
 
 /// The body of `PUT /v1/scene`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Setup {
-    pub(crate) challenge: Challenge,
-    pub(crate) protection: Protection,
-    pub(crate) payment_key: PaymentKey,
+pub struct Setup {
+    pub challenge: Challenge,
+    pub protection: Protection,
+    pub payment_key: PaymentKey,
 }
 
 /// What the presenter tries to cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Challenge {
+pub enum Challenge {
     /// Ana and Ben want the last seat. The steps are those of inventory's critical section.
     SellTwice,
     /// Ana sends one purchase twice. The steps are those of checkout's critical section.
@@ -27,7 +30,7 @@ pub(crate) enum Challenge {
 /// What guards the critical section of the challenge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Protection {
+pub enum Protection {
     None,
     RaftUnfenced,
     Raft,
@@ -42,35 +45,23 @@ pub(crate) enum Protection {
 
 impl Challenge {
     /// The service whose critical section runs step by step.
-    pub(crate) fn service(self) -> &'static str {
+    pub fn service(self) -> &'static str {
         match self {
             Self::SellTwice => "inventory",
             Self::PayTwice => "checkout",
         }
     }
 
-    /// The buyers of the first and the second purchase.
-    pub(crate) fn buyers(self) -> [&'static str; 2] {
-        match self {
-            Self::SellTwice => ["Ana", "Ben"],
-            Self::PayTwice => ["Ana", "Ana"],
-        }
-    }
-
-    /// The capacity of the scene's event.
-    pub(crate) fn seats(self) -> u32 {
-        match self {
-            Self::SellTwice => 1,
-            // Otherwise "sold out" would prevent the second charge.
-            Self::PayTwice => 2,
-        }
+    /// Returns the challenge of a plan for two purchases.
+    pub(crate) fn of(plan: &Plan) -> Self {
+        if plan.clicks > 1 { Self::PayTwice } else { Self::SellTwice }
     }
 }
 
 impl Setup {
     /// Returns the strategies of both purchases. The protection applies only to the challenge's critical
     /// section. The other critical sections get a correct strategy that takes no lock.
-    pub(crate) fn context(self) -> CallContext {
+    pub fn strategies(self) -> (Strategy, ChargeStrategy) {
         let (seat_strategy, charge_strategy) = match self.protection {
             Protection::None => (Strategy::None, ChargeStrategy::None),
             Protection::RaftUnfenced => (Strategy::RaftUnfenced, ChargeStrategy::RaftUnfenced),
@@ -79,24 +70,40 @@ impl Setup {
             Protection::Transaction => (Strategy::Transaction, ChargeStrategy::Unique),
             Protection::Serializable => (Strategy::Serializable, ChargeStrategy::Unique),
         };
-        let (seat_strategy, charge_strategy) = match self.challenge {
+        match self.challenge {
             Challenge::SellTwice => (seat_strategy, ChargeStrategy::Unique),
             Challenge::PayTwice => (Strategy::Atomic, charge_strategy),
+        }
+    }
+
+    pub fn plan(self, event_id: EventId) -> Plan {
+        let (strategy, charge_strategy) = self.strategies();
+        let (scenario, buyers, clicks) = match self.challenge {
+            Challenge::SellTwice => ("sell-twice", 2, 1),
+            Challenge::PayTwice => ("pay-twice", 1, 2),
         };
-        CallContext {
+        Plan {
+            event: Some(event_id),
+            scenario: Some(scenario),
             charge_strategy: Some(charge_strategy),
             payment_key: Some(self.payment_key),
-            ..CallContext::with_strategy(seat_strategy)
+            // Each click has a seat, or "sold out" would prevent the second charge.
+            capacity: clicks,
+            buyers,
+            clicks,
+            storm: None,
+            request_timeout: TIME_MAX,
+            ..Plan::new(RunId::fresh(), strategy)
         }
     }
 
     /// Whether the read and the write share a database transaction.
-    pub(crate) fn has_transaction(self) -> bool {
+    pub fn has_transaction(self) -> bool {
         matches!(self.protection, Protection::Transaction | Protection::Serializable)
     }
 
     /// Whether the critical section takes a lock from the lock cluster.
-    pub(crate) fn has_lock(self) -> bool {
+    pub fn has_lock(self) -> bool {
         matches!(self.protection, Protection::RaftUnfenced | Protection::Raft)
     }
 }

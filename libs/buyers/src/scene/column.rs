@@ -3,34 +3,34 @@
 
 use std::time::Instant;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use service_kit::breakpoints::BreakpointSettings;
 use ticketing_types::stepping::{BREAKPOINTS, Report, Step};
 use utoipa::ToSchema;
 
-use super::Challenge;
-
 /// The steps of a purchase: lock, read, write, unlock, charge.
-const STEP_COUNT: usize = 5;
+pub(super) const STEP_COUNT: usize = 5;
 /// The steps inside the critical section: lock, read, write.
 const SECTION_STEPS: usize = 3;
-/// The indexes of the two steps after the critical section.
+/// The indexes of the steps after the lock.
+pub(super) const READ: usize = 1;
+const WRITE: usize = 2;
 const UNLOCK: usize = 3;
 const CHARGE: usize = 4;
 
 /// One purchase of a scene.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, ToSchema)]
-pub(crate) struct Column {
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Column {
     /// How many of the five steps the presenter has started.
-    pub(crate) started: usize,
+    pub started: usize,
     /// The finished steps, without the charge.
-    pub(super) steps: Vec<Step>,
+    pub steps: Vec<Step>,
     /// For each of the five steps, its place among the steps of both purchases, from 1. Null if it has not
     /// happened.
     #[schema(value_type = Vec<Option<usize>>)]
-    numbers: [Option<usize>; STEP_COUNT],
+    pub numbers: [Option<usize>; STEP_COUNT],
     /// The SQL statement that the database accepted or rejected, as reported by the service.
-    sql: Option<String>,
+    pub sql: Option<String>,
     /// The SQL statement that will follow the read. Null if the read ends the purchase.
     next_sql: Option<String>,
     /// When each step happened, from which `numbers` is computed.
@@ -39,15 +39,21 @@ pub(crate) struct Column {
     /// When the presenter last started a step.
     #[serde(skip)]
     pub(super) started_at: Option<Instant>,
+    /// When the lock cluster first showed it as a waiter.
+    #[serde(skip)]
+    pub(super) queued_at: Option<Instant>,
     pub(super) keep_alive: KeepAlive,
+    /// Whether the presenter has stopped its keep-alive.
+    #[serde(skip)]
+    pub(super) was_paused: bool,
     /// Whether the payment gateway's first response is dropped.
     pub(super) loses_reply: bool,
     /// The outcome: `ticket`, `pending`, or an error's name.
-    pub(crate) answer: Option<String>,
+    pub answer: Option<String>,
 }
 
 /// The keep-alive of a purchase's lock.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum KeepAlive {
     #[default]
@@ -59,21 +65,21 @@ pub(super) enum KeepAlive {
 }
 
 impl Column {
-    /// Returns the [`BreakpointSettings`] for a service's instances.
-    pub(super) fn orders(&self, service: &str, challenge: Challenge) -> BreakpointSettings {
+    /// Starts the steps up to this number.
+    pub(super) fn start(&mut self, steps: usize) {
+        (self.started, self.started_at) = (steps, Some(Instant::now()));
+    }
+
+    pub(super) fn pause(&mut self) {
+        (self.keep_alive, self.was_paused) = (KeepAlive::Stopped, true);
+    }
+
+    pub(super) fn breakpoints(&self) -> BreakpointSettings {
         // `BREAKPOINTS[n]` pauses the request after step `n`. Include all later ones, because the request may
         // reach the next service before new settings do.
-        let current_step = self.started.saturating_sub(1);
-        let mut wait_at = Vec::new();
-        for (position, &breakpoint) in BREAKPOINTS.iter().enumerate().skip(current_step) {
-            let owning_service = if position < SECTION_STEPS { challenge.service() } else { "checkout" };
-            if owning_service == service {
-                wait_at.push(breakpoint.to_owned());
-            }
-        }
-
+        let later = BREAKPOINTS.iter().skip(self.started.saturating_sub(1));
         BreakpointSettings {
-            wait_at,
+            wait_at: later.map(|&breakpoint| breakpoint.to_owned()).collect(),
             pause: self.keep_alive == KeepAlive::Stopped,
             drop_reply_at: self.loses_reply.then(|| "gateway.after-charge".to_owned()),
         }
@@ -81,7 +87,7 @@ impl Column {
 
     /// Records the step after which the request is paused. Ignores repeats: an instance reports the same step
     /// until the request resumes.
-    pub(crate) fn record_step(&mut self, Report { step, sql, .. }: Report, at: Instant) {
+    pub(super) fn record_step(&mut self, Report { step, sql, .. }: Report, at: Instant) {
         let position = step.position();
         if position != self.steps.len() {
             return;
@@ -101,7 +107,7 @@ impl Column {
     }
 
     /// Records the purchase's outcome. A request that ends inside the critical section also unlocks.
-    pub(crate) fn record_outcome(&mut self, outcome: String, at: Instant) {
+    pub(super) fn record_outcome(&mut self, outcome: String, at: Instant) {
         if !self.steps.is_empty() {
             let last_activity_at = self.started_at.max(self.last_step_at());
             self.happened_at[UNLOCK] = self.happened_at[UNLOCK].or(last_activity_at);
@@ -117,7 +123,7 @@ impl Column {
     }
 
     /// Whether the purchase's outcome has been recorded.
-    pub(crate) fn has_ended(&self) -> bool {
+    pub(super) fn has_ended(&self) -> bool {
         self.answer.is_some()
     }
 
@@ -145,6 +151,13 @@ impl Column {
             _ => None,
         }
     }
+}
+
+/// Whether both purchases had read the row, or queued for its lock, before the first write.
+pub(super) fn have_competed(columns: &[Column; 2]) -> bool {
+    let first_write = columns.iter().filter_map(|column| column.happened_at[WRITE]).min();
+    let is_in_time = |time: Option<Instant>| time.zip(first_write).is_some_and(|(time, write)| time < write);
+    columns.iter().all(|column| is_in_time(column.happened_at[READ]) || is_in_time(column.queued_at))
 }
 
 /// Numbers the steps of both purchases chronologically.

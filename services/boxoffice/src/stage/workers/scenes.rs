@@ -1,32 +1,40 @@
 //! Runs the scene: two real purchases that the presenter steps through with breakpoints. There is one scene
-//! at a time, shared by all pages (browser tabs). `stage/domain/scene` has its rules.
+//! at a time, shared by all pages (browser tabs). `buyers::scene` has its rules.
 //!
-//! The worker polls the scene twice per second, which also renews its breakpoints. It ends a scene that has
+//! The worker polls the scene twice per second, and ends one that has
 //! timed out or whose page is closed. The purchases then run to completion like any others.
-
-mod purchases;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use buyers::Plan;
+use buyers::scene::{Action, Challenge, Pair, Scene, Setup, action_refused};
 use chrono::Utc;
+use lock_api::Lock;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
-use service_kit::{Problem, repeat};
+use service_kit::{Outgoing, Problem, repeat};
 use ticketing_types::inventory::StrategyList;
-use ticketing_types::stepping::TIME_MAX;
+use ticketing_types::stepping::{GuardedRow, TIME_MAX};
 use ticketing_types::{Cart, EventId, ProblemKind, Strategy};
 use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
 use utoipa::ToSchema;
 
-use self::purchases::Purchases;
+use super::experiments::Experiments;
+use crate::domain::audit::{Statements, evaluate, is_complete};
+use crate::records;
+use crate::stage::domain::experiment::Experiment;
 use crate::stage::domain::pages::{Owner, Pages};
+use crate::stage::domain::poll::Poll;
 use crate::stage::domain::question::PollResult;
-use crate::stage::domain::scene::{Action, Challenge, SavedVotes, Scene, Setup, Vote, action_refused};
+use crate::stage::domain::votes::{self, SavedVotes, Vote};
 use crate::state::AppState;
 
+/// The timeout for each read of what the purchases have changed.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an action waits for its step to finish.
 const STEP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,10 +52,11 @@ pub(crate) struct SceneView {
 }
 
 /// The scene of this box office.
-#[derive(Default)]
 pub(crate) struct Scenes {
-    /// The published copy of the scene, which the pages show and which collects the votes.
+    experiments: Experiments,
+    /// The published copy of the scene, which the pages show.
     view: watch::Sender<SceneView>,
+    poll: parking_lot::Mutex<Poll>,
     /// Locked during calls to the services, so that stale breakpoint settings cannot overwrite newer ones.
     running: Mutex<Option<RunningScene>>,
     /// The votes of a scene whose page disconnected, in case that page starts it again.
@@ -57,7 +66,7 @@ pub(crate) struct Scenes {
 /// The working copy of a scene. The first poll after its result drops it.
 struct RunningScene {
     scene: Scene,
-    purchases: Purchases,
+    purchases: Pair<AppState>,
     /// The page that started the scene, if any.
     owner: Option<Owner>,
     started_at: Instant,
@@ -65,10 +74,15 @@ struct RunningScene {
 }
 
 impl Scenes {
+    pub(crate) fn new(experiments: Experiments) -> Self {
+        let (view, running, saved_votes) = Default::default();
+        Self { experiments, view, poll: votes::new_poll().into(), running, saved_votes }
+    }
+
     /// Polls the scene until the box office stops.
     pub(crate) async fn run(&self, state: &AppState, pages: &Pages) {
         repeat(POLL_INTERVAL, state.shutdown.clone(), move || self.poll(state, pages)).await;
-        self.end(state).await;
+        self.end().await;
     }
 
     pub(crate) fn view(&self) -> SceneView {
@@ -81,7 +95,7 @@ impl Scenes {
 
     /// Returns the right answer to the vote on the published scene, once it is known.
     pub(crate) fn vote_result(&self) -> Option<PollResult> {
-        self.view.borrow().scene.as_ref()?.vote_result()
+        votes::result(self.view.borrow().scene.as_ref()?)
     }
 
     /// Rejects a cart with an unfinished scene's event. Its buyer would take the scene's seat, or be blocked
@@ -114,27 +128,24 @@ impl Scenes {
         }
 
         let event_id = EventId::parse(format!("scene-{:016x}", rand::random::<u64>())).expect("a valid id");
-        let mut scene = Scene::new(event_id, setup, has_vote, Utc::now());
-        let mut purchases = Purchases::new(&scene);
-        // Set the breakpoints first, so that no event is created if fault injection is disabled.
-        purchases.advance(state, &mut scene).await?;
-        create_event(state, &scene).await?;
-        purchases.observe(state, &mut scene).await;
+        let mut scene = Scene::new(event_id.clone(), setup, has_vote);
+        // This comes first, so that no event is created if fault injection is disabled.
+        let purchases = Pair::new(state, setup.plan(event_id)).await?;
+        create_event(state, &purchases.plan).await?;
+        self.observe(state, &purchases, &mut scene).await;
 
         let mut running = self.running.lock().await;
         let now = Instant::now();
-        if let Some(saved) = self.saved_votes.lock().take()
-            && let Some(owner) = &owner
-            && has_vote
-        {
-            scene.votes = saved.restore(setup, owner, now);
-        }
-        self.modify_view(|published| *published = Some(scene.clone()));
+        let saved = self.saved_votes.lock().take().zip(owner.as_ref()).filter(|_| has_vote);
+        self.modify_view(|published, poll| {
+            *published = Some(scene.clone());
+            *poll = saved.map_or_else(votes::new_poll, |(saved, owner)| saved.restore(setup, owner, now));
+        });
 
         let previous =
             running.replace(RunningScene { scene, purchases, owner, started_at: now, last_action_at: now });
         if let Some(previous) = previous {
-            previous.purchases.release(state).await;
+            previous.purchases.release().await;
         }
         Ok(())
     }
@@ -146,18 +157,21 @@ impl Scenes {
             // A finished scene ignores further actions.
             return if self.has_scene() { Ok(()) } else { Err(no_scene()) };
         };
-        scene.act(action, Instant::now())?;
+        scene.act(action)?;
         *last_action_at = Instant::now();
 
         // The action is already accepted. If an instance rejects the breakpoints now, the worker resends
         // them.
-        while purchases.advance(state, scene).await.is_ok()
+        while purchases.advance(&mut scene.columns).await.is_ok()
             && scene.has_unblocked_step()
             && last_action_at.elapsed() < STEP_TIMEOUT
         {
             tokio::time::sleep(STEP_POLL_INTERVAL).await;
+            if scene.setup.has_lock() {
+                read_row_and_lock(state, purchases, scene).await;
+            }
         }
-        purchases.observe(state, scene).await;
+        self.observe(state, purchases, scene).await;
         self.publish(scene);
         Ok(())
     }
@@ -165,29 +179,29 @@ impl Scenes {
     /// Counts a vote sent from the address `from`.
     pub(crate) fn vote(&self, vote: Vote, from: SocketAddr) -> Result<(), Problem> {
         let mut result = Err(no_scene());
-        self.modify_view(|published| {
-            if let Some(scene) = published {
-                result = vote.add_to(&mut scene.votes, from);
+        self.modify_view(|published, poll| {
+            if published.is_some() {
+                result = vote.add_to(poll, from);
             }
         });
         result
     }
 
     /// Removes the scene from the pages, and releases its purchases.
-    pub(crate) async fn end(&self, state: &AppState) {
-        self.remove(state, &mut *self.running.lock().await).await;
+    pub(crate) async fn end(&self) {
+        self.remove(&mut *self.running.lock().await).await;
         *self.saved_votes.lock() = None;
     }
 
     /// Like [`Self::end`], but keeps the saved votes. The caller has locked `running`.
-    async fn remove(&self, state: &AppState, running: &mut Option<RunningScene>) {
-        self.modify_view(|published| *published = None);
+    async fn remove(&self, running: &mut Option<RunningScene>) {
+        self.modify_view(|published, _| *published = None);
         if let Some(running) = running.take() {
-            running.purchases.release(state).await;
+            running.purchases.release().await;
         }
     }
 
-    /// Ends an abandoned scene, or else renews its breakpoints and publishes its progress.
+    /// Ends an abandoned scene, or else publishes its progress.
     async fn poll(&self, state: &AppState, pages: &Pages) -> Result<(), Infallible> {
         let mut running = self.running.lock().await;
         // A scene with a result stays on the pages, and needs no more work.
@@ -199,38 +213,58 @@ impl Scenes {
         let has_left = owner.as_mut().is_some_and(|owner| pages.has_left(owner, Instant::now()));
         let has_timed_out = last_action_at.elapsed() > IDLE_TIMEOUT || started_at.elapsed() > TIME_MAX;
         if has_left || has_timed_out {
-            if has_left
-                && let Some(owner) = owner.take()
-                && let Some(Scene { votes, setup, .. }) = self.view().scene
-            {
+            if let Some(owner) = owner.take().filter(|_| has_left) {
+                let (votes, setup) = (self.poll.lock().clone(), scene.setup);
                 *self.saved_votes.lock() = Some(SavedVotes { votes, setup, owner, ended_at: Instant::now() });
             }
-            self.remove(state, &mut running).await;
+            self.remove(&mut running).await;
             return Ok(());
         }
 
-        if let Err(error) = purchases.advance(state, scene).await {
-            tracing::warn!(%error, "an instance refused the orders of the scene");
+        // The prober logs a service that is down.
+        if let Err(error) = purchases.advance(&mut scene.columns).await
+            && error.slug != ProblemKind::InstancesUnavailable.slug()
+        {
+            tracing::warn!(%error, "an instance rejected the breakpoints of the scene");
         }
-        purchases.observe(state, scene).await;
+        self.observe(state, purchases, scene).await;
         self.publish(scene);
         Ok(())
     }
 
+    /// Reads what the purchases have changed. Once they have ended, it has the scene judged.
+    async fn observe(&self, state: &AppState, purchases: &Pair<AppState>, scene: &mut Scene) {
+        read_row_and_lock(state, purchases, scene).await;
+        if !scene.needs_audit() {
+            return;
+        }
+        scene.statements = None;
+        let read_records = records::read(&state.services, &scene.event_id, records::Search::AllCarts);
+        let Ok(Ok(records)) = timeout(READ_TIMEOUT, read_records).await else { return };
+        scene.statements = Statements::from_records(&records).map(|all| all.statements);
+
+        if scene.is_over() && is_complete(&evaluate(&scene.event_id, &records, Utc::now())) {
+            let service = state.upstream(scene.setup.challenge.service()).map(|service| service.view());
+            let has_one_instance = scene.setup.has_lock() && service.is_some_and(|it| it.instances_up() < 2);
+            scene.judge(&self.experiments.audit(purchases.evidence(&scene.columns, has_one_instance)).await);
+            self.experiments.record(Experiment::of_scene(purchases.plan.scenario(), scene));
+        }
+    }
+
     /// Copies the running scene's progress to the published scene.
     fn publish(&self, scene: &Scene) {
-        self.modify_view(|published| {
-            if let Some(published) = published {
-                published.update(scene.clone());
-            }
+        self.modify_view(|published, _| {
+            published.iter_mut().for_each(|published| published.clone_from(scene))
         });
     }
 
-    /// Modifies the published scene, and increases the revision if that changed anything.
-    fn modify_view(&self, modify: impl FnOnce(&mut Option<Scene>)) {
+    /// Modifies the published scene or its poll, and increases the revision if that changed anything.
+    fn modify_view(&self, modify: impl FnOnce(&mut Option<Scene>, &mut Poll)) {
+        let poll = &mut *self.poll.lock();
         self.view.send_modify(|view| {
             let before = view.scene.clone();
-            modify(&mut view.scene);
+            modify(&mut view.scene, poll);
+            view.scene.iter_mut().for_each(|scene| votes::show(poll, scene));
             if view.scene != before {
                 // Use the clock, so that the revision also increases across restarts.
                 view.revision = Utc::now().timestamp_millis().max(view.revision + 1);
@@ -239,20 +273,33 @@ impl Scenes {
     }
 }
 
-/// Creates the event that the scene's purchases buy. The page's `labels.js` turns its name into a title.
-async fn create_event(state: &AppState, scene: &Scene) -> Result<(), Problem> {
-    let scenario = match scene.setup.challenge {
-        Challenge::SellTwice => "sell-twice",
-        Challenge::PayTwice => "pay-twice",
+/// Reads the contested database row, and its lock from the lock cluster's leader.
+async fn read_row_and_lock(state: &AppState, purchases: &Pair<AppState>, scene: &mut Scene) {
+    let order = purchases.order(0);
+    let call = match scene.setup.challenge {
+        Challenge::SellTwice => state.inventory().peer.get(format!("/v1/events/{}/row", scene.event_id)),
+        Challenge::PayTwice => {
+            state.checkout().peer.post("/v1/fence/lookup").context(order.headers()).json(&order.body())
+        }
     };
-    let context = scene.setup.context();
-    let seats = context.strategy.expect("a scene sets its strategy");
-    let charges = context.charge_strategy_or(seats);
-    let keys = scene.setup.payment_key;
+    let guarded = call.timeout(READ_TIMEOUT).send::<GuardedRow>().await.ok().map(|response| response.body);
+    if scene.setup.has_lock() {
+        let read_lock = async {
+            let request = Outgoing::get(format!("/v1/locks/{}", guarded.as_ref()?.lock));
+            let response = state.leader()?.send(&request, READ_TIMEOUT).await.ok()?;
+            serde_json::from_slice::<Lock>(response.body()).ok()
+        };
+        scene.record_lock(read_lock.await.as_ref());
+    }
+    scene.row = guarded.map(|guarded| guarded.row);
+}
+
+/// Creates the event that the scene's purchases buy. The page's `labels.js` turns its name into a title.
+async fn create_event(state: &AppState, plan: &Plan) -> Result<(), Problem> {
     let event = json!({
-        "id": scene.event_id,
-        "name": format!("Step by step: {scenario} seats={seats} charges={charges} keys={keys}"),
-        "capacity": scene.setup.challenge.seats(),
+        "id": plan.event_id(0),
+        "name": format!("Step by step: {} {}", plan.scenario(), plan.protections()),
+        "capacity": plan.capacity,
         "price": { "amount_minor": 4900, "currency": "EUR" }
     });
     state.inventory().peer.post("/v1/events").json(&event).send::<IgnoredAny>().await?;

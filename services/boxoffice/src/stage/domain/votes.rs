@@ -4,14 +4,15 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize, Serializer};
+use buyers::scene::{Challenge, Scene, Setup, Votes};
+use serde::Deserialize;
 use service_kit::Problem;
 use utoipa::ToSchema;
 
-use super::Setup;
 use crate::stage::domain::ballots::VOTER_LEN_MAX;
 use crate::stage::domain::pages::Owner;
 use crate::stage::domain::poll::Poll;
+use crate::stage::domain::question::PollResult;
 
 /// How long votes are kept. The web page `/explore` has the same page id in every talk, so only the elapsed
 /// time distinguishes a reconnect from the next talk.
@@ -20,7 +21,7 @@ const SAVED_VOTES_TTL: Duration = Duration::from_secs(5 * 60);
 // A vote is stored as a poll with these two options.
 const NO: usize = 0;
 const YES: usize = 1;
-pub(super) const OPTION_COUNT: usize = 2;
+const OPTION_COUNT: usize = 2;
 
 /// The body of `POST /v1/scene/votes`.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -48,19 +49,25 @@ impl Vote {
     }
 }
 
-/// The tally.
-#[derive(Serialize, ToSchema)]
-pub(super) struct Votes {
-    yes: usize,
-    no: usize,
-    /// The vote closes as soon as the page shows what the result will be.
-    is_closed: bool,
+pub(crate) fn new_poll() -> Poll {
+    Poll::new(OPTION_COUNT)
 }
 
-/// Serializes a scene's poll as [`Votes`].
-pub(super) fn serialize<S: Serializer>(poll: &Poll, serializer: S) -> Result<S::Ok, S::Error> {
+/// Closes the poll if the scene is decided, and copies its tally into the scene.
+pub(crate) fn show(poll: &mut Poll, scene: &mut Scene) {
+    poll.is_closed = scene.is_decided();
     let tally = poll.tally();
-    Votes { yes: tally[YES], no: tally[NO], is_closed: poll.is_closed }.serialize(serializer)
+    scene.votes = Votes { yes: tally[YES], no: tally[NO], is_closed: poll.is_closed };
+}
+
+/// Returns the right answer. A scene that has sold nothing has none.
+pub(crate) fn result(scene: &Scene) -> Option<PollResult> {
+    let result = scene.result.as_ref().filter(|result| scene.has_vote && result.sold > 0)?;
+    let damage = match scene.setup.challenge {
+        Challenge::SellTwice => result.oversold,
+        Challenge::PayTwice => result.double_charged,
+    };
+    Some(PollResult { id: scene.event_id.to_string(), right: if damage > 0 { 0 } else { 1 } })
 }
 
 /// The votes of a scene that ended because its page disconnected, kept in case the page reconnects.
@@ -77,7 +84,7 @@ impl SavedVotes {
         let is_repeated = setup == self.setup && owner.is_same_page(&self.owner);
         let has_expired = now > self.ended_at + SAVED_VOTES_TTL;
         if !is_repeated || has_expired {
-            return Poll::new(OPTION_COUNT);
+            return new_poll();
         }
 
         self.votes.is_closed = false;
