@@ -27,6 +27,8 @@ export class Lane {
   /** How many of the sales are in the picture. */
   shown = 0;
   isMoving = false;
+  /** Whether this page has seen the round run. Otherwise its result appears at once, as after a reload. */
+  isLive = false;
   /** Whether a room's stock shows no lost update. */
   stockAddsUp = false;
 
@@ -74,7 +76,7 @@ export class Lane {
   /** Starts to show another event, with an empty hall. */
   open(eventId, strategy, capacity) {
     if (eventId && this.eventId === eventId) return;
-    Object.assign(this, { eventId, capacity, sales: new Map(), shown: 0, round: null, awaited: null, stockAddsUp: false });
+    Object.assign(this, { eventId, capacity, sales: new Map(), shown: 0, isLive: false, round: null, awaited: null, stockAddsUp: false });
     this.earlier.hidden = true;
     this.select.value = strategy;
     this.card.ariaLabel = strategy;
@@ -95,7 +97,7 @@ export class Lane {
   report(round, guess) {
     const cause = whyUnknown(round);
     if (round === this.round && guess === this.guess && cause === this.cause) return;
-    Object.assign(this, { round, guess, cause });
+    Object.assign(this, { round, guess, cause, isLive: this.isLive || round.status === "running" });
     this.move();
   }
 
@@ -104,7 +106,7 @@ export class Lane {
     if (this.isMoving) return;
     const step = () => {
       const all = this.sales.size;
-      this.shown = isStill.matches || Math.max(all, this.capacity) > ANIMATED_MAX ? all : this.shown + Math.ceil((all - this.shown) / 8);
+      this.shown = isStill.matches || (this.round && !this.isLive) || Math.max(all, this.capacity) > ANIMATED_MAX ? all : this.shown + Math.ceil((all - this.shown) / 8);
       this.show();
       this.isMoving = this.shown < all;
       if (this.isMoving) requestAnimationFrame(step);

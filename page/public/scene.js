@@ -32,7 +32,13 @@ import { explain, t } from "./words.js";
  * @property {{ buyer: string, charges: import("./price.js").Money[] }[] | null} statements
  * @property {boolean} has_vote
  * @property {{ yes: number, no: number, is_closed: boolean }} votes
- * @property {{ sold: number, oversold: number, double_charged: number } | null} result
+ * @property {Result | null} result
+ *
+ * @typedef {Record<"sold" | "oversold" | "double_charged", number> & {
+ *   verdict: string,
+ *   has_raced?: boolean,
+ *   has_one_instance?: boolean,
+ * }} Result
  */
 
 export const STEPS = ["lock", "read", "write", "unlock", "charge"];
@@ -86,6 +92,10 @@ export const levelOf = ({ protection }) =>
 export const questionOf = (setup) =>
   t(isAboutSeats(setup) ? "Will the seat be sold twice?" : "Will Ana pay twice?");
 
+/** @type {(result: Result) => "bad" | "good" | "unsure"} The audit proves damage, and the judge a pass. */
+export const lookOfResult = ({ oversold, double_charged: extra, verdict }) =>
+  oversold || extra || verdict === "fail" ? "bad" : verdict === "pass" ? "good" : "unsure";
+
 /**
  * Returns the audit's answer to the question, and its colour. Both are empty until the purchases have ended.
  * @param {Scene} scene
@@ -94,19 +104,25 @@ export const questionOf = (setup) =>
 export function resultOf({ setup, result }) {
   if (!result) return ["", ""];
   const { sold, oversold, double_charged: extra } = result;
-  const look = oversold || extra ? "bad" : sold ? "good" : "unsure";
+  const look = lookOfResult(result);
   if (!sold) return [t("No: nothing was sold."), look];
-  if (!isAboutSeats(setup)) {
-    return [
-      t(
-        extra > 1 ? "Yes: Ana paid {0} times." : extra ? "Yes: Ana paid twice." : "No: Ana paid once.",
-        extra + 1,
-      ),
-      look,
-    ];
-  }
-  const seat = t(oversold ? "Yes: the seat was sold twice." : "No: the seat was sold once.");
-  return [extra ? `${seat} ${t("A card was charged twice.")}` : seat, look];
+  const paid = extra > 1 ? "Yes: Ana paid {0} times." : extra ? "Yes: Ana paid twice." : "No: Ana paid once.";
+  const answer = isAboutSeats(setup)
+    ? [
+        t(oversold ? "Yes: the seat was sold twice." : "No: the seat was sold once."),
+        extra && t(extra > 1 ? "Extra charges: {0}." : "A card was charged twice.", extra),
+      ]
+    : [t(paid, extra + 1)];
+  const limit = result.has_one_instance
+    ? t("Only one instance was up, so no purchase waited in the lock cluster.")
+    : look === "unsure" && whyNoPass(result);
+  return [[...answer, limit].filter(Boolean).join(" "), look];
+}
+
+/** @param {Result} result */
+function whyNoPass({ verdict, has_raced: hasRaced }) {
+  if (verdict !== "race not reproduced") return t("The audit has no verdict.");
+  return t(hasRaced ? "This strategy does not promise it." : "But the two purchases did not race.");
 }
 
 /**

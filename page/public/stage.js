@@ -40,7 +40,7 @@ function onStage(all) {
   const began = (round) => Date.parse(round.started_at);
   return [...all].filter((round) => !clearedAt || began(round) >= Date.parse(clearedAt) || restored.has(round.id)).sort((a, b) => began(a) - began(b));
 }
-const aboutSeats = () => onStage(rounds.values()).filter((round) => !money.isDoubleClick(round));
+const aboutSeats = () => onStage(rounds.values()).filter((round) => !money.isDoubleClick(round) && !round.request.is_benchmark);
 const sideOf = ({ strategy }) => halfOf(strategy);
 const isRunning = (round) => round?.status === "running";
 

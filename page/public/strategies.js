@@ -43,3 +43,12 @@ export async function hideUnavailable() {
     if (option.closest(".strategies")) option.hidden = option.disabled = !offered.includes(option.value);
   }
 }
+
+/**
+ * Returns the end of an experiment's event name, from which the box office and `explore/labels.js` know what ran.
+ * @type {(scenario: string, headers: Record<string, string>) => string} The headers are those of its purchases.
+ */
+export function settingsOf(scenario, headers) {
+  const { "lock-strategy": seats, "charge-strategy": charges, "payment-key": keys = "stable" } = headers;
+  return `${scenario} seats=${seats} charges=${charges} keys=${keys}`;
+}

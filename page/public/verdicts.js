@@ -65,6 +65,16 @@ export function lookOf(result) {
 export const isComplete = ({ purchases, invariants }) =>
   !purchases.pending && Object.values(invariants).every(({ verdict }) => verdict !== "unknown");
 
+/** @typedef {{ event_id: string, verdict: string, has_raced: boolean }} Experiment as the shop has judged it */
+
+/**
+ * Returns the verdict on an experiment. Its records can prove damage, but only the judge has seen whether the
+ * buyers raced. So without its verdict there is no pass.
+ * @type {(audit: Record<string, any>, judged?: { verdict: string }) => string}
+ */
+export const verdictOf = ({ verdict }, judged) =>
+  verdict === "pass" ? (judged?.verdict ?? "records agree") : verdict;
+
 /**
  * @typedef {{ strategy: string, charge_strategy?: string }} Protection
  * @typedef {object} Conditions
@@ -73,6 +83,7 @@ export const isComplete = ({ purchases, invariants }) =>
  * @property {number} [clicks]
  * @property {boolean} [retry_storm]
  * @property {string} [payment_key]
+ * @property {boolean} [is_benchmark]
  * @property {Protection} [then]
  * @typedef {Protection & Conditions} Request
  */

@@ -64,7 +64,7 @@ const NAMES = `Ana Ben Carla Dan Eva Finn Gina Hugo Ines Jan Kira Leo Mia Nico O
 
 /** Returns the name of a buyer. The buyers of a round have numbers (`burst-17-…`), and get names that people can read. */
 export function nameOf(buyer) {
-  const number = /^burst-(\d+)-/.exec(buyer)?.[1];
+  const number = /^burst-(\d+)-[\da-f]{12}$/.exec(buyer)?.[1];
   if (!number) return buyer;
   const again = Math.floor(number / NAMES.length);
   return NAMES[number % NAMES.length] + (again ? ` ${initials(again)}` : "");

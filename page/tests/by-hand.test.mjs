@@ -226,7 +226,7 @@ test("buying by hand, the locks and the audit", (t) =>
         await sendBuyers(page);
         await page.locator("#score-rows a").first().click();
         await shows(page, "#audited [aria-pressed=true] .verdict, #audit-figures div:first-child dd", [
-          "pass",
+          "race not reproduced",
           "2 / 10",
         ]);
         const id = await page.getAttribute("#audited [aria-pressed=true]", "value");

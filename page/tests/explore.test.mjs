@@ -133,9 +133,9 @@ test("Explore", (t) =>
         await press(page, "Clear");
         await page.locator("footer").waitFor({ state: "hidden" });
 
-        // Without its round, nothing says that the buyers got errors.
+        // The verdict outlasts its round.
         await openTab(page, "Audit");
-        await shows(page, `${unknown} .verdict[data-look=plain]`, "records agree");
+        await shows(page, `${unknown} .verdict[data-look=unsure]`, "unknown");
       },
     );
 

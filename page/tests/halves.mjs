@@ -9,7 +9,7 @@ import assert from "node:assert/strict";
  */
 function hall(capacity, seats, look, more) {
   const sales = seats.flatMap((buyers, seat) =>
-    (Array.isArray(buyers) ? buyers : Array(buyers).fill(`burst-${seat}-`)).map((buyer) => ({
+    (Array.isArray(buyers) ? buyers : Array(buyers).fill(`burst-${seat}-0123456789ab`)).map((buyer) => ({
       buyer,
       tickets: 1,
       available_read: capacity - seat,
@@ -27,7 +27,7 @@ function hall(capacity, seats, look, more) {
 
 function cards(counts, look, doubleCharged) {
   const statements = counts?.map((count, at) => ({
-    buyer: `burst-${at}-`,
+    buyer: `burst-${at}-0123456789ab`,
     charges: Array(count).fill({ amount_minor: 4900, currency: "EUR" }),
   }));
   return { eventId: "round", buyers: 16, statements, look, doubleCharged };

@@ -54,7 +54,12 @@ for (const [language, script] of Object.entries({ en, es })) {
     for (const question of questions) assert.match(question, /\?\n$/);
     const section = readGuide(language)
       .split("\n## ")
-      .find((text) => text.includes(`(questions/${language}.md)`));
+      .findLast((text) => text.includes(`(questions/${language}.md)`));
+    assert.doesNotMatch(
+      readGuide(language),
+      /\(#(exit-questions|preguntas-de-salida)\) \d/,
+      "the schedule links to the answers",
+    );
     assert.equal(itemsOf(section).length, questions.length);
   });
 }

@@ -59,7 +59,7 @@ test("the log", (t) =>
 
     await t.test("an isolated leader cannot commit, and the other two sell", async () => {
       await press(page, "Isolate the leader during the sale");
-      await shows(page, "#log-story", /was isolated. Ben got a ticket.*Audit: pass/);
+      await shows(page, "#log-story", /was isolated. Ben got a ticket.*Audit: records agree/);
       await shows(page, "#majority", "majority: 2 of 3");
       await shows(page, "#log-lesson", /cannot commit/);
       order = await places(page);

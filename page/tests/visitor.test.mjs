@@ -131,7 +131,7 @@ test("a visitor's clicks in Explore", (t) =>
         sold: 1,
       }));
       const listed = await page.evaluate(
-        async (events) => (await import("/assets/explore/catalog.js")).lastExperiments(events, []),
+        async (events) => (await import("/assets/explore/catalog.js")).lastExperiments(events, [], []),
         events,
       );
       assert.deepEqual(listed, [[events[2], events[0]], [events[1]]]);
@@ -148,7 +148,7 @@ test("a visitor's clicks in Explore", (t) =>
       }));
       const result = await page.evaluate(async (events) => {
         const { lastExperiments, isOneOfSeveral } = await import("/assets/explore/catalog.js");
-        return [lastExperiments(events, []), isOneOfSeveral(events[1], events)];
+        return [lastExperiments(events, [], []), isOneOfSeveral(events[1], events)];
       }, events);
       assert.deepEqual(result, [[[events[1]]], true]);
     });
@@ -297,7 +297,11 @@ test("a visitor's clicks in Explore", (t) =>
       assert.equal((await shop.armed()).length, 1);
       await press(page, "Reconnect");
       await openTab(page, "Audit");
-      await shows(page, OPENED, ["Step by step (no seat lock)", "fail"]);
+      await shows(
+        page,
+        "#audited b",
+        /^Raft log \(seat lock and check\)\|race not reproduced\|.*Step by step \(no seat lock\)\|fail/,
+      );
     });
 
     await t.test("a double click on any other control is one click", async () => {

@@ -8,11 +8,13 @@ import { fill, find, whileShown } from "../view.js";
 import { LANGUAGE, t } from "../words.js";
 import {
   EXAMPLE,
+  experimentOf,
   isOfUser,
   isOneOfSeveral,
   lastExperiments,
   readEvent,
   readRounds,
+  readVerdicts,
   timeOf,
   titleOf,
 } from "./catalog.js";
@@ -20,7 +22,7 @@ import { chosen, menu } from "./events.js";
 import { onSubmit } from "./forms.js";
 import { readHistory } from "./history.js";
 import { dismiss, sayWhy, succeeded } from "./notice.js";
-import { colourOf, drawFigures, drawPromises, judge } from "./report.js";
+import { colourOf, describeVerdict, drawFigures, drawPromises } from "./report.js";
 import { isComplete } from "../verdicts.js";
 
 /**
@@ -61,9 +63,11 @@ export function start() {
     prefer(new URL(link.href).searchParams.get("event") ?? "");
     location.hash = link.hash;
   });
-  on("round", () => {
-    newest.mustRepeat ||= !opened;
-  });
+  for (const experiment of ["round", "scene", "lab"]) {
+    on(experiment, () => {
+      newest.mustRepeat ||= !opened;
+    });
+  }
   on("open", () => {
     newest.mustRepeat ||= Boolean(find("#report").hidden);
   });
@@ -104,12 +108,13 @@ function showState({ words, status = 200 }) {
 async function read() {
   newest = { audits: newest.audits };
   const reading = newest;
-  const rounds = await readRounds();
+  const [rounds, verdicts] = [await readRounds(), await readVerdicts()];
   const isRunning = rounds.some(({ status }) => status === "running");
   const list = await readHistory();
   const { events } = list;
   // Half a round could pass, so an experiment gets no verdict before its end.
-  const subjects = await findSubjects(events, rounds, isRunning);
+  const experiments = isRunning ? [] : lastExperiments(events, rounds, verdicts);
+  const subjects = isRunning && !opened ? [] : await findSubjects(events, experiments, rounds);
   const responses = await Promise.all(
     subjects.map(({ id }) => ask("GET", `/v1/audit/${encodeURIComponent(id)}`)),
   );
@@ -132,9 +137,19 @@ async function read() {
     const name = event ? titleOf(event, body) : id;
     const title = event && isOneOfSeveral(event, events) ? t("{0}, one of several events", name) : name;
     const round = rounds.find((it) => it.event_id === id);
-    return { ...subjects[at], ...judge(body, round), title, report: body, readAt };
+    const judged = verdicts.find((it) => it.event_id === id);
+    const verdict = describeVerdict(body, { experiment: event && experimentOf(event), judged, round });
+    return { ...subjects[at], ...verdict, title, report: body, readAt };
   });
-  const isFinal = !isRunning && list.ok && audits.length && audits.every(({ report }) => isComplete(report));
+  // A sale that has ended since the verdicts were read gets its own with the next reading.
+  const hasMissedVerdict = JSON.stringify(verdicts) !== JSON.stringify(await readVerdicts());
+  if (reading !== newest) return;
+  const isFinal =
+    !isRunning &&
+    list.ok &&
+    audits.length &&
+    audits.every(({ report }) => isComplete(report)) &&
+    !hasMissedVerdict;
   reading.mustRepeat ||= !isFinal;
   if (!audits.length) {
     const why = isRunning
@@ -151,12 +166,11 @@ async function read() {
   if (wasHidden) find("#audited [aria-pressed=true]").scrollIntoView({ block: "nearest" });
 }
 
-/** @type {(events: Event[], rounds: Round[], isRunning: boolean) => Promise<Subject[]>} */
-async function findSubjects(events, rounds, isRunning) {
+/** @type {(events: Event[], experiments: Event[][], rounds: Round[]) => Promise<Subject[]>} */
+async function findSubjects(events, experiments, rounds) {
   /** @type {(event: Event) => Subject} */
   const subjectOf = (event) => ({ id: event.id, event, time: timeOf(event) });
-  if (isRunning && !opened) return [];
-  const sides = (isRunning ? [] : lastExperiments(events, rounds)).flatMap((experiment, at) =>
+  const sides = experiments.flatMap((experiment, at) =>
     experiment.flatMap((event) =>
       auditedIds(event, rounds).map((id) => ({ ...subjectOf(event), id, isEarlier: at > 0 })),
     ),

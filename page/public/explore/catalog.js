@@ -2,14 +2,16 @@
 //
 // Each experiment creates its own events, and only their ids and names say so.
 
-import { ask } from "../api.js";
-import { halfOf, testedIn } from "../strategies.js";
+import { ask, freshKey } from "../api.js";
+import { halfOf, settingsOf, testedIn } from "../strategies.js";
 import { sideBySide } from "../verdicts.js";
 import { LANGUAGE, t } from "../words.js";
 import { labelOf, parseName } from "./labels.js";
+import { succeeded } from "./notice.js";
 
 /**
  * @typedef {import("./rounds.js").Round} Round
+ * @typedef {import("../verdicts.js").Experiment} Judged
  * @typedef {Record<"capacity" | "available" | "held" | "sold" | "oversold" | "returned", number> & {
  *   id: string,
  *   name: string,
@@ -43,8 +45,8 @@ const EXPERIMENTS = [
   { pattern: /^room-(?<seats>\S+)-\w+ Last Ticket$/, title: "Sale to the phones" },
   { pattern: /^scene-\S+ Step by step(:|$)/, title: "Step by step" },
   { pattern: /^talk-\w+ Last Ticket(:|$)/, title: "A sale of the talk" },
-  { pattern: /^gala-[\da-f]{3}([\da-f]{5})? Gala$/, title: "A test of the lock cluster", hasNoRace: true },
-  { pattern: /^(lab|round0)-\S+ Gala$/, title: "A sale of a lab" },
+  { pattern: /^gala-[\da-f]{3}([\da-f]{5})? Gala$/, title: "A test of the lock cluster" },
+  { pattern: /^(lab|round0)-\S+ Gala(:|$)/, title: "A sale of a lab" },
 ];
 
 /** @type {(event: Event) => import("./labels.js").Experiment | undefined} */
@@ -63,7 +65,7 @@ export const isListed = ({ id }) => !/^(storm|probe)-/.test(id);
 export const isOfUser = (event) => isListed(event) && !experimentOf(event);
 
 /** @type {(eventId: string) => boolean} The box office, a lab or the load test may have run that round. */
-export const isOfRound = (eventId) => /^round\d+-/.test(eventId);
+const isOfRound = (eventId) => /^round\d+-/.test(eventId);
 
 /** @param {Event} event Its date is left out if it was created today. */
 export function timeOf(event) {
@@ -74,6 +76,25 @@ export function timeOf(event) {
 
 /** @type {() => Promise<Round[]>} The newest first. The box office forgets them when it restarts. */
 export const readRounds = async () => (await ask("GET", "/v1/rounds")).body?.rounds ?? [];
+
+/** @type {() => Promise<Judged[]>} The box office forgets them when it restarts. */
+export const readVerdicts = async () => (await ask("GET", "/v1/experiments")).body?.experiments ?? [];
+
+/**
+ * Creates the event of an experiment whose purchases have these headers. By its id, the box office knows that
+ * it must judge them.
+ * @type {(scenario: string, capacity: number, headers: Record<string, string>) => Promise<string | undefined>}
+ */
+export async function createExperiment(scenario, capacity, headers) {
+  const body = {
+    // The picture of the Raft log has little room for it.
+    id: `lab-${freshKey().slice(0, 5)}`,
+    name: `Gala: ${settingsOf(scenario, headers)}`,
+    capacity,
+    price: EXAMPLE.price,
+  };
+  return succeeded(await ask("POST", "/v1/events", { body })) ? body.id : undefined;
+}
 
 /**
  * Reads an event. Until its first purchase, the example is read as an event with only free seats.
@@ -142,24 +163,33 @@ function worstOfEachSale(events) {
 /**
  * Returns the latest run with buyers of each experiment and protection. The first group has the sides of the
  * newest experiment.
- * @type {(newestFirst: Event[], rounds: Round[]) => Event[][]}
+ * @type {(newestFirst: Event[], rounds: Round[], verdicts: Judged[]) => Event[][]}
  */
-export function lastExperiments(newestFirst, rounds) {
+export function lastExperiments(newestFirst, rounds, verdicts) {
   const roundOf = (/** @type {Event} */ { id }) => rounds.find((round) => round.event_id === id);
   /** @param {Event} event Rounds are about seats or about money, and run alone or as a pair. */
   function kindOf(event) {
     const round = roundOf(event);
     if (event.id.startsWith("talk-")) return "talk";
-    if (!round) return experimentOf(event)?.title;
+    if (!round || round.request.is_benchmark) return experimentOf(event)?.title;
     const isPaired = Boolean(round.request.then) || rounds.some(({ next }) => next === round.id);
     return [round.request.clicks, isPaired].join();
   }
-  const sales = worstOfEachSale(
+  /**
+   * A run replaces the earlier one with the same setup. That includes the payment keys, which can cause damage
+   * under any lock. An interrupted scene has no verdict, so it replaces none that has one, or that sold twice.
+   * @param {Event} event
+   */
+  function setupOf(event) {
+    const isJudged = verdicts.some((it) => it.event_id === event.id);
+    const isOpen = event.id.startsWith("scene-") && !isJudged && event.sold + event.held < 2;
+    const keys = experimentOf(event)?.settings?.keys;
+    // The stock does not show whether a fresh key has charged twice, so each such scene stays.
+    return isOpen && keys === "fresh" ? event.id : [titleOf(event), keys, isOpen].join();
+  }
+  const events = worstOfEachSale(
     newestFirst.filter((it) => experimentOf(it) && (it.sold || it.held || isOfRound(it.id))),
   );
-  // A sale without a race would pass, and hide the damage that "Seats" still shows.
-  const races = sales.filter((event) => !experimentOf(event)?.hasNoRace);
-  const events = races.length ? races : sales.slice(0, 1);
   const kinds = [...new Set(events.map(kindOf))];
   const latest = new Map([...events].reverse().map((event) => [setupOf(event), event]));
   return kinds.flatMap((kind) => {
@@ -169,9 +199,6 @@ export function lastExperiments(newestFirst, rounds) {
     return others.length ? [sides, others] : [sides];
   });
 }
-
-/** @type {(event: Event) => string} Includes the payment keys, which can cause damage under any lock. */
-const setupOf = (event) => [titleOf(event), experimentOf(event)?.settings?.keys].join();
 
 /**
  * Returns the newest of these events, or both sides if its experiment compares two.

@@ -11,6 +11,7 @@ import { icon, line, picture } from "../pictures/draw.js";
 import { lookOf } from "../verdicts.js";
 import { enable, fill, find, onPress, whileShown } from "../view.js";
 import { t } from "../words.js";
+import { createExperiment } from "./catalog.js";
 import { succeeded } from "./notice.js";
 import { play } from "./rounds.js";
 
@@ -108,7 +109,7 @@ async function measureAt(place) {
   const figures = COLUMNS.map(() => []);
   place.figures = figures;
   for (const [column, { measure }] of COLUMNS.entries()) {
-    // The lock comes last, because the view "Seats" keeps the strategy of the last round.
+    // The control comes first, because it has a figure even if the lock cluster is down.
     for (const [at, protection] of [...PROTECTIONS.entries()].reverse()) {
       figures[column][at] = "running";
       draw();
@@ -126,22 +127,14 @@ async function measureAt(place) {
  * @returns {Promise<Figure>} milliseconds
  */
 async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
-  const event = {
-    id: `gala-${freshKey().slice(0, 8)}`,
-    name: "Gala",
-    capacity: ONE_BY_ONE,
-    price: { amount_minor: 4900, currency: "EUR" },
-  };
-  if (!succeeded(await ask("POST", "/v1/events", { body: event }))) return "unknown";
+  const strategies = { "lock-strategy": strategy, "charge-strategy": chargeStrategy };
+  const eventId = await createExperiment("speed", ONE_BY_ONE, strategies);
+  if (!eventId) return "unknown";
   const times = [];
   while (times.length < ONE_BY_ONE) {
     const response = await ask("POST", "/v1/purchases", {
-      headers: {
-        "idempotency-key": freshKey(),
-        "lock-strategy": strategy,
-        "charge-strategy": chargeStrategy,
-      },
-      body: { buyer: "Ana", items: [{ event_id: event.id, quantity: 1 }], card: "card_ok" },
+      headers: { "idempotency-key": freshKey(), ...strategies },
+      body: { buyer: "Ana", items: [{ event_id: eventId, quantity: 1 }], card: "card_ok" },
     });
     if (!succeeded(response) || response.status !== 201) return "unknown";
     times.push(response.ms);
@@ -155,7 +148,7 @@ async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
  * @returns {Promise<Figure>}
  */
 async function salesPerSecond(protection) {
-  const response = await play({ ...protection, capacity: AT_ONCE, buyers: AT_ONCE });
+  const response = await play({ ...protection, capacity: AT_ONCE, buyers: AT_ONCE, is_benchmark: true });
   const result = response.body?.result;
   return lookOf(result) === "good" && result?.sold === AT_ONCE ? result.purchases_per_s : "unknown";
 }

@@ -38,7 +38,7 @@ export async function readHistory() {
 
 /** @param {Event[]} events */
 function keepLatest(events) {
-  const latest = [...lastExperiments(events, []).flat(), ...events.filter(isOfUser).slice(0, 1)];
+  const latest = [...lastExperiments(events, [], []).flat(), ...events.filter(isOfUser).slice(0, 1)];
   const sales = new Set(latest.map(saleOf));
   return events.filter((event) => sales.has(saleOf(event)));
 }

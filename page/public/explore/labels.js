@@ -10,7 +10,7 @@ import { t } from "../words.js";
 /**
  * @typedef {"seats" | "checkout" | "billing" | "keys"} Part what a protection applies to
  * @typedef {{ title: string, tests: Part, canPause?: boolean }} Scenario
- * @typedef {Scenario & { hasNoRace?: boolean, settings?: Partial<Record<Part, string>> }} Experiment
+ * @typedef {Scenario & { settings?: Partial<Record<Part, string>> }} Experiment
  */
 
 /** @type {Record<string, Scenario | undefined>} */
@@ -24,6 +24,12 @@ const SCENARIOS = {
   "pay-twice": { title: "Step by step", tests: "checkout", canPause: true },
   "purchase": { title: "One purchase", tests: "seats" },
   "leader-fails": { title: "Leader failure", tests: "seats" },
+  "raft-log": { title: "Raft log", tests: "seats" },
+  "speed": { title: "Speed test", tests: "seats" },
+  "mutex": { title: "Mutex", tests: "seats" },
+  "no-quorum": { title: "No quorum", tests: "seats" },
+  "slow-work": { title: "Slow work", tests: "seats" },
+  "crash": { title: "Crash of checkout", tests: "checkout" },
 };
 /** @type {Record<Part, Record<string, string | undefined>>} */
 const PROTECTIONS = {

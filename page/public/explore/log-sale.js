@@ -3,12 +3,18 @@
 import { ask, freshKey } from "../api.js";
 import { ms } from "../dom.js";
 import * as faults from "../faults.js";
+import { createExperiment } from "./catalog.js";
 import { succeeded } from "./notice.js";
 import { isOpen } from "./order.js";
+import { verdictOf } from "../verdicts.js";
 import { t } from "../words.js";
 
 /** @typedef {(sentence: string) => void} Tell */
 /** @typedef {import("../log/watch.js").LogWatch} LogWatch */
+
+const SEATS = 100;
+const THREE_LOCKS = { "lock-strategy": "raft", "charge-strategy": "raft" };
+const ONE_LOCK = { "lock-strategy": "raft", "charge-strategy": "unique" };
 
 /**
  * One purchase, which takes a lock in checkout, in inventory and in billing.
@@ -17,9 +23,9 @@ import { t } from "../words.js";
  * @param {AbortSignal} cleared
  */
 export async function oneBuyer(watch, tell, cleared) {
-  const eventId = await createEvent();
+  const eventId = await createExperiment("raft-log", SEATS, THREE_LOCKS);
   if (!eventId) return;
-  tell(await watch.during(eventId, "Ana", () => buy("Ana", eventId, "raft", cleared)));
+  tell(await watch.during(eventId, "Ana", () => buy("Ana", eventId, THREE_LOCKS, cleared)));
 }
 
 /**
@@ -34,13 +40,13 @@ export async function isolateLeader(watch, tell, cleared) {
   if (isolated) {
     return tell(t("Reconnect member {0} first, so that a majority remains without the leader.", isolated));
   }
-  const eventId = await createEvent();
+  const eventId = await createExperiment("raft-log", SEATS, ONE_LOCK);
   if (!eventId) return;
-  tell(await watch.during(eventId, "Ana", () => buy("Ana", eventId, "unique", cleared)));
+  tell(await watch.during(eventId, "Ana", () => buy("Ana", eventId, ONE_LOCK, cleared)));
   const hasBought = await watch.during(eventId, "Ben", () => buyWithoutLeader(eventId, tell, cleared));
   if (!hasBought) return;
   const audit = await ask("GET", `/v1/audit/${eventId}?wait=10s`);
-  if (!cleared.aborted && succeeded(audit)) tell(t("Audit: {0}.", t(audit.body.verdict)));
+  if (!cleared.aborted && succeeded(audit)) tell(t("Audit: {0}.", t(verdictOf(audit.body))));
 }
 
 /**
@@ -57,32 +63,22 @@ async function buyWithoutLeader(eventId, tell, cleared) {
   const { leader } = topology.body.cluster;
   if (!leader) tell(t("There is no leader to isolate."));
   if (!leader || !(await faults.set(`raft.peer/${leader}`, { effect: "error=503" }))) return false;
-  const bought = buy("Ben", eventId, "unique", cleared);
+  const bought = buy("Ben", eventId, ONE_LOCK, cleared);
   tell(t("Then member {0} was isolated.", leader));
   tell(await bought);
   return true;
 }
 
-async function createEvent() {
-  const body = {
-    id: `gala-${freshKey().slice(0, 3)}`,
-    name: "Gala",
-    capacity: 100,
-    price: { amount_minor: 4900, currency: "EUR" },
-  };
-  return succeeded(await ask("POST", "/v1/events", { body })) ? body.id : undefined;
-}
-
 /**
  * @param {string} buyer
  * @param {string} eventId
- * @param {string} chargeStrategy
+ * @param {Record<string, string>} strategies
  * @param {AbortSignal} cleared
  * @returns {Promise<string>} what has happened
  */
-async function buy(buyer, eventId, chargeStrategy, cleared) {
+async function buy(buyer, eventId, strategies, cleared) {
   const response = await ask("POST", "/v1/purchases", {
-    headers: { "idempotency-key": freshKey(), "lock-strategy": "raft", "charge-strategy": chargeStrategy },
+    headers: { "idempotency-key": freshKey(), ...strategies },
     body: { buyer, items: [{ event_id: eventId, quantity: 1 }], card: "card_ok" },
   });
   if (!cleared.aborted) succeeded(response);

@@ -3,9 +3,9 @@
 import { figure, look, make } from "../dom.js";
 import { icon, picture, text } from "../pictures/draw.js";
 import { ifEnglish, t } from "../words.js";
-import { describeWrongStock, isOfRound } from "./catalog.js";
-import { isComplete } from "../verdicts.js";
-import { describe, lookOfRound } from "./rounds.js";
+import { describeWrongStock } from "./catalog.js";
+import { isComplete, verdictOf } from "../verdicts.js";
+import { describe, whyUntested } from "./rounds.js";
 
 /**
  * @typedef {Record<string, any>} Report the response to `GET /v1/audit/{event_id}`
@@ -38,19 +38,28 @@ const NO_TOKENS = "no write had a fencing token";
 export const colourOf = (verdict, isOld) => look(isOld && verdict === "pass" ? "" : verdict);
 
 /**
- * The records also agree if every buyer got an error. Only the round's judge has seen the responses, so its
- * verdict replaces a pass, and there is no pass without it. Damage from repeated requests has its own entry.
- * @type {(report: Report, round?: import("./rounds.js").Round) => Judgement}
+ * Puts the verdict on an event into words. A user's own event has only that of its audit.
+ * @param {Report} report
+ * @param {{
+ *   experiment?: import("./labels.js").Experiment,
+ *   judged?: import("../verdicts.js").Experiment,
+ *   round?: import("./rounds.js").Round,
+ * }} known
+ * @returns {Judgement}
  */
-export function judge(report, round) {
-  if (report.verdict === "pass" && !round && isOfRound(report.event_id)) {
-    const why = t("No verdict on the race: the shop has no result for this round.");
-    return { verdict: "records agree", finding: `${describeSales(report)} ${why}` };
-  }
-  const isOverruled = ["unsure", "bad"].includes(lookOfRound(round)) && !round?.result?.storm?.double_charged;
-  return round && isOverruled && report.verdict === "pass"
-    ? { verdict: round.result?.verdict ?? "unknown", finding: describe(round, "", "") }
-    : { verdict: report.verdict, finding: findingOf(report) };
+export function describeVerdict(report, { experiment, judged, round }) {
+  // A round that has ended without a result is unknown.
+  const verdict = experiment
+    ? verdictOf(report, judged ?? (round && { verdict: "unknown" }))
+    : report.verdict;
+  if (verdict === report.verdict) return { verdict, finding: findingOf(report) };
+  if (round && verdict !== "race not reproduced") return { verdict, finding: describe(round, "", "") };
+
+  const why = {
+    "records agree": t("No verdict on the race: the shop has no result for this run."),
+    "race not reproduced": whyUntested(Boolean(judged?.has_raced), experiment?.tests === "checkout"),
+  }[String(verdict)];
+  return { verdict, finding: `${describeSales(report)} ${why ?? t("The buyers’ responses allow no pass.")}` };
 }
 
 /** @param {Report} report */

@@ -133,15 +133,16 @@ export function describe(round, kept, broken) {
   }
   if (lookOf(result) === "good") {
     if (result.verdict === "pass") return kept;
-    if (result.checks.race) return `${kept} ${t("This strategy does not promise it.")}`;
-    const why =
-      (request.clicks ?? 1) > 1
-        ? t("But no buyer’s clicks overlapped.")
-        : t("But nobody raced for the last seat.");
-    return `${kept} ${why}`;
+    return `${kept} ${whyUntested(Boolean(result.checks.race), (request.clicks ?? 1) > 1)}`;
   }
   if (lookOf(result) === "bad") return broken || t("The audit has found a broken promise.");
   return result.unserved
     ? t("Buyers without a ticket or a refusal: {0}.", result.unserved)
     : t("The audit has no verdict.");
+}
+
+/** @type {(hasRaced: boolean, isAboutClicks: boolean) => string} Says why a run without damage is no pass. */
+export function whyUntested(hasRaced, isAboutClicks) {
+  if (hasRaced) return t("This strategy does not promise it.");
+  return isAboutClicks ? t("But no buyer’s clicks overlapped.") : t("But nobody raced for the last seat.");
 }

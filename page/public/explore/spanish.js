@@ -48,11 +48,9 @@ Object.assign(SPANISH, {
   "Seats stay empty: the writes overwrote each other.": "Quedan asientos vacíos: se perdieron escrituras.",
   "But nobody raced for the last seat.": "Pero nadie compitió por el último asiento.",
   "But no buyer’s clicks overlapped.": "Pero los clics no fueron simultáneos.",
-  "This strategy does not promise it.": "Esta estrategia no lo garantiza.",
   "A response was lost, and this strategy can buy more than once. The audit counts the charges.":
     "Se perdió una respuesta, y esta estrategia puede comprar más de una vez. La auditoría cuenta los cargos.",
   "The audit has found a broken promise.": "La auditoría encontró una promesa rota.",
-  "The audit has no verdict.": "La auditoría no tiene veredicto.",
   "Buyers without a ticket or a refusal: {0}.": "Compradores sin boleto ni rechazo: {0}.",
   "The lock cluster has no quorum": "El clúster no tiene quórum",
   "The shop restarted during this round.": "La tienda se reinició durante esta ronda.",
@@ -235,7 +233,6 @@ Object.assign(SPANISH, {
     "Los compradores siguen comprando. Después viene la auditoría…",
   "Nothing was sold yet. Send the buyers, or buy a ticket.":
     "Aún no se vendió nada. Envía a los compradores o compra un boleto.",
-  "Extra charges: {0}.": "Cobros de más: {0}.",
   "{0}, but double clicks created second purchases": "{0}, pero los dobles clics duplicaron compras",
   "Wrong stock: {0} taken + {1} free = {2}, not {3}.":
     "Inventario erróneo: {0} ocupados + {1} libres = {2}, no {3}.",
@@ -244,8 +241,9 @@ Object.assign(SPANISH, {
   "No event has the id “{0}”.": "Ningún evento tiene el id «{0}».",
   "Earlier:": "Antes:",
   "records agree": "registros coherentes",
-  "No verdict on the race: the shop has no result for this round.":
-    "Sin veredicto sobre la carrera: la tienda no tiene el resultado de esta ronda.",
+  "No verdict on the race: the shop has no result for this run.":
+    "Sin veredicto sobre la carrera: la tienda no tiene el resultado de esta ejecución.",
+  "The buyers’ responses allow no pass.": "Las respuestas a los compradores no permiten aprobarla.",
   "No damage.": "Sin daños.",
   // an order and its ticket
   "Purchase key of this order (Idempotency-Key)": "Clave de compra de este pedido (Idempotency-Key)",
@@ -312,6 +310,11 @@ Object.assign(SPANISH, {
   "Payments sent twice": "Pagos enviados dos veces",
   "Lost bank reply": "Respuesta perdida",
   "Expired lock": "Bloqueo caducado",
+  "Speed test": "Prueba de velocidad",
+  "Mutex": "Mutex",
+  "No quorum": "Sin quórum",
+  "Slow work": "Trabajo lento",
+  "Crash of checkout": "Caída de checkout",
   "Leader failure": "Fallo del líder",
   "no seat lock": "sin bloqueo de asientos",
   "seat lock alone": "solo bloqueo de asientos",

@@ -20,6 +20,7 @@ import { PHONE, TIMEOUT_MS, needsRetry, recall, remember } from "./device.js";
  *
  * @typedef {object} Question
  * @property {string} id
+ * @property {string} topic stays the same if the question is asked again
  * @property {number} since when it was asked
  * @property {string} words
  * @property {string} detail
@@ -55,6 +56,8 @@ export function fromPoll(poll) {
   const isNumbered = poll.options.every((words, at) => words.startsWith(`${at + 1}. `));
   return {
     id: poll.id,
+    // The talk's ids end with a random part, and those of a lab are all random.
+    topic: poll.id.startsWith("lab-") ? poll.question : poll.id.replace(/^(talk-.+)\..*/, "$1"),
     since: Date.parse(poll.asked_at),
     words: poll.question,
     detail: "",
@@ -72,16 +75,17 @@ export function fromPoll(poll) {
 
 /** @type {(scene: import("../scene.js").Scene) => Question} */
 export function fromScene(scene) {
-  const [why, look] = resultOf(scene);
+  const [why] = resultOf(scene);
   const hasHappened = isAboutSeats(scene.setup) ? scene.result?.oversold : scene.result?.double_charged;
   return {
     id: scene.event_id,
+    topic: scene.event_id,
     since: Date.parse(scene.started_at),
     words: questionOf(scene.setup),
     detail: t(PROTECTIONS[scene.setup.protection]),
     options: [t("Yes"), t("No")],
     isClosed: scene.votes.is_closed,
-    right: ["good", "bad"].includes(look) ? (hasHappened ? 0 : 1) : null,
+    right: scene.result?.sold ? (hasHappened ? 0 : 1) : null,
     why,
     send: (option) =>
       ask("POST", "/v1/scene/votes", { body: { voter: PHONE, guess: option === 0 }, timeoutMs: TIMEOUT_MS }),
@@ -104,8 +108,8 @@ export function answerTo({ id, since, options, isClosed }) {
 }
 
 /** @type {(question: Question, answer: Answer) => void} */
-const save = ({ id, since, options }, answer) =>
-  remember("answer", { id, since, count: options.length, answer });
+const save = ({ id, topic, since, options }, answer) =>
+  remember("answer", { id, topic, since, count: options.length, answer });
 
 /** @type {(question: Question, option: number, onChange: () => void) => void} */
 export function choose(question, option, onChange) {
@@ -151,15 +155,16 @@ export function awaitedResult() {
 }
 
 /**
- * Adds a question with a result to the score, if this phone has answered it. Each id counts once.
+ * Adds a question with a result to the score, if this phone has answered it. Each topic counts once.
  * @type {(result: { id: string, right: number }, optionCount?: number) => void}
  */
 export function score({ id, right }, optionCount) {
   const saved = recall("answer");
   if (saved?.id !== id || saved.answer.given === undefined) return;
   if (optionCount !== undefined && optionCount !== saved.count) return;
-  const mark = { id, since: saved.since, isRight: saved.answer.given === right };
-  remember("score", [...recallMarks().filter((other) => other.id !== id), mark].slice(-SCORED_MAX));
+  const { topic, since } = saved;
+  const mark = { id, topic, since, isRight: saved.answer.given === right };
+  remember("score", [...recallMarks().filter((other) => other.topic !== topic), mark].slice(-SCORED_MAX));
 }
 
 /** @type {(now: number) => boolean[]} Says for each question of the score whether its answer was right. */
@@ -168,5 +173,5 @@ export const marksAt = (now) =>
     .filter(({ since }) => now - since < SCORED_FOR_MS)
     .map(({ isRight }) => isRight);
 
-/** @type {() => { id: string, since: number, isRight: boolean }[]} */
+/** @type {() => { id: string, topic: string, since: number, isRight: boolean }[]} */
 const recallMarks = () => recall("score") ?? [];

@@ -25,15 +25,19 @@ import { drawHalf } from "./half.js";
 const COLUMNS = 4;
 const ROWS = 4;
 const GAP = 8;
+const ANY_RUN = "0".repeat(12);
 
 /** @type {(cards: Cards) => SVGElement} */
 export function drawCards({ title, eventId, buyers, statements, doubleCharged, look = "", cause, size }) {
   const charges = new Map(statements?.map(({ buyer, charges }) => [nameOf(buyer), charges]));
-  const names = Array.from({ length: Math.min(buyers, COLUMNS * ROWS) }, (_, at) => nameOf(`burst-${at}-`));
+  const names = Array.from({ length: Math.min(buyers, COLUMNS * ROWS) }, (_, at) =>
+    nameOf(`burst-${at}-${ANY_RUN}`),
+  );
   const nothing = !eventId || !look ? "" : statements ? t("no charge") : "?";
   // If buyers could not pay, a 0 does not show that they would pay once.
   const count = look === "unsure" ? undefined : doubleCharged;
-  const finding = findingOf(look, buyers, count);
+  const hasThird = count && statements?.some(({ charges }) => charges.length > 2);
+  const finding = hasThird ? t("Extra charges: {0}", count) : findingOf(look, buyers, count);
   return drawHalf({ title, eventId, look, finding, cause, count, field: "double_charged", size }, (room) => {
     const width = (room.width + GAP) / COLUMNS - GAP;
     const height = (room.height + GAP) / ROWS - GAP;

@@ -1,7 +1,7 @@
 // The parts of the race's picture that show the database: its row at one moment, a check that refuses a
 // write, and the audit's verdict. Each part has its corner at (0, 0), and a layout moves it to its place.
 
-import { isAboutSeats, levelOf, namesOf } from "../scene.js";
+import { isAboutSeats, levelOf, lookOfResult, namesOf } from "../scene.js";
 import { t } from "../words.js";
 import { audited, box, disc, group, icon, moved, text, widthOf } from "./draw.js";
 import { fitted } from "./fit.js";
@@ -190,11 +190,12 @@ const drawSerializationFailure = () =>
   );
 
 /**
- * Draws what the audit has counted. A scene in which nothing was sold proves nothing, so it is not green.
+ * Draws what the audit has counted. It is green only if the judge has passed the scene.
  * @type {(scene: Scene, result: NonNullable<Scene["result"]>) => SVGElement}
  */
-export function drawVerdict(scene, { sold, oversold, double_charged: extra }) {
-  const look = oversold || extra ? "bad" : sold ? "good" : "soft";
+export function drawVerdict(scene, result) {
+  const { sold, oversold, double_charged: extra } = result;
+  const look = lookOfResult(result).replace("unsure", "soft");
   const [title, field, count] =
     isAboutSeats(scene.setup) && (oversold || !extra)
       ? [
@@ -213,7 +214,7 @@ export function drawVerdict(scene, { sold, oversold, double_charged: extra }) {
     look === "soft"
       ? textAt("?", { x: 28, y: 65, look: "t32 bold middle white" })
       : iconAt(look === "bad" ? "no" : "yes", { x: 28, y: 54, scale: 1.4, look: "white" }),
-    textAt(look === "soft" ? t("Nothing sold") : title, { x: 70, y: 52, look: `t46 bold ${look}` }),
+    textAt(sold ? title : t("Nothing sold"), { x: 70, y: 52, look: `t46 bold ${look}` }),
     audited(
       scene.event_id,
       field,
@@ -225,6 +226,8 @@ export function drawVerdict(scene, { sold, oversold, double_charged: extra }) {
 
 /** @param {Scene} scene */
 function remarkOn({ setup, columns, result }) {
+  if (result?.verdict === "race not reproduced" && !result.has_raced) return t("but there was no race");
+  if (result?.verdict === "unknown" && lookOfResult(result) === "unsure") return t("The result is unknown");
   if (columns.some((column) => column.loses_reply && column.numbers.at(-1))) {
     return setup.payment_key === "fresh" ? t("retried, new payment key") : t("retried, same payment key");
   }

@@ -1,4 +1,4 @@
-// A payment whose first reply is lost: billing calls the bank twice, with two payment keys or with one. Time
+// A payment whose first reply is lost: billing calls the bank again, with a new payment key or the same. Time
 // runs downward.
 //
 // The charges are those of the card gateway's ledger. The letters stand for the keys, which are long random
@@ -7,6 +7,7 @@
 import { money } from "../price.js";
 import { t } from "../words.js";
 import { arrow, box, disc, group, icon, line, moved, text } from "./draw.js";
+import { fitted } from "./fit.js";
 import { drawHalf } from "./half.js";
 
 /**
@@ -24,6 +25,8 @@ const MIDDLE = (BILLING + BANK) / 2;
 export function drawRetry(kind, payment) {
   const charges = payment?.charges ?? [];
   const isTwice = charges.length > 1;
+  // A restart of billing can add a further call.
+  const retries = Math.max(charges.length - 1, 1);
   const isJudged = Boolean(payment?.isJudged);
   const stroke = isJudged ? "ink" : "grey dashed";
   /**
@@ -31,7 +34,7 @@ export function drawRetry(kind, payment) {
    *   y: number,
    *   words: string,
    *   key: string,
-   *   charge: import("../price.js").Money | undefined,
+   *   charge: string | undefined,
    *   look: string,
    * ) => SVGElement}
    */
@@ -44,11 +47,13 @@ export function drawRetry(kind, payment) {
       text(MIDDLE, 32, "t24 bold middle", t("payment key {0}", key)),
       box(BANK, -34, 160, 68, charge || isJudged ? look : "stroke thin dashed grey"),
       charge || isJudged
-        ? text(
+        ? fitted(
             BANK + 80,
             10,
-            `t28 bold middle white ${charge ? "charge" : ""}`,
-            charge ? money(charge) : t("no charge"),
+            148,
+            28,
+            `bold middle white ${charge ? "charge" : ""}`,
+            charge ?? t("no charge"),
           )
         : text(BANK + 80, 11, "t32 bold middle soft", "?"),
     );
@@ -57,7 +62,10 @@ export function drawRetry(kind, payment) {
       title: t(kind === "fresh" ? "A new key for each call" : "The same key again"),
       eventId: payment?.eventId,
       look: !payment ? "" : isTwice ? "bad" : isJudged ? "good" : "unsure",
-      finding: t(isTwice ? "Ana pays twice" : "Ana pays once"),
+      finding: t(
+        ["Ana pays once", "Ana pays twice"][charges.length - 1] ?? "Ana pays {0} times",
+        charges.length,
+      ),
       count: payment?.charges?.length,
     },
     () => [
@@ -66,7 +74,7 @@ export function drawRetry(kind, payment) {
       text(BILLING + 32, 41, "t24 bold", t("Billing, locks on")),
       icon("card", BANK + 36, 32, 0.45, "soft"),
       text(BANK + 70, 41, "t24 bold", t("Bank")),
-      call(120, t("“Charge Ana’s card”"), "A", charges[0], "soft"),
+      call(120, t("“Charge Ana’s card”"), "A", charges[0] && money(charges[0]), "soft"),
       group(
         "soft",
         line(`M${BANK + 80} 164v24q0 20-20 20H${BANK - 30}`, "dotted"),
@@ -74,7 +82,13 @@ export function drawRetry(kind, payment) {
         icon("no", BANK - 50, 208, 1, "white"),
         text(BANK - 80, 216, "t24 end", t("reply lost")),
       ),
-      call(300, t("tries again"), kind === "fresh" ? "B" : "A", charges[1], isTwice ? "bad" : "good"),
+      call(
+        300,
+        t(retries > 1 ? "tries {0} more times" : "tries again", retries),
+        kind === "fresh" ? (retries > 1 ? "B, C…" : "B") : "A",
+        charges[1] && `${retries > 1 ? `${retries} × ` : ""}${money(charges[1])}`,
+        isTwice ? "bad" : "good",
+      ),
     ],
   );
 }

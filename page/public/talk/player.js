@@ -242,7 +242,9 @@ export class Player {
     if (!options) return;
     const before = this.visit.poll;
     // Another try has come back to its question. With the same id, the shop keeps the answers.
-    const id = before?.question === poll && before.right === undefined ? before.id : `talk-${freshKey()}`;
+    const isOpen = before?.question === poll && before.right === undefined;
+    // By the part before the dot, a phone scores a repeated question only once.
+    const id = isOpen ? before.id : `talk-${this.beat.id}-${this.visit.frame}.${freshKey()}`;
     this.visit.poll = { id, question: poll, options };
     this.#offerPoll();
   }

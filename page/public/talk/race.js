@@ -18,8 +18,8 @@ export async function showRace(shop) {
 }
 
 /**
- * Runs in "Explore". While it shows the result, the keys of the talk start the tour or return to the title,
- * there and in the window with the notes.
+ * Runs in "Explore". While it shows the result, the keys of the talk start the tour, return to the title
+ * or blank the screen, there and in the window with the notes.
  * @param {() => void} saveResult
  */
 export function offerTour(saveResult) {
@@ -28,9 +28,16 @@ export function offerTour(saveResult) {
   const tellNotes = () => isTaken() || notes.postMessage({ offersTour: isOffered(), language: LANGUAGE });
   /** @param {import("./keys.js").Command} [command] */
   const obey = (command) => {
-    if (!isOffered() || (command !== "next" && command !== "back")) return false;
+    if (!isOffered() || !command) return false;
+    const { classList } = document.documentElement;
+    // As on a slide, the key that ends the black screen takes no step.
+    if (command === "black" || classList.contains("black")) {
+      classList.toggle("black");
+      return true;
+    }
+    if (!["next", "skip", "back"].includes(command)) return false;
     saveResult();
-    location.assign(`/${location.search}#${command === "next" ? "purchase" : "opening"}`);
+    location.assign(`/${location.search}#${command === "back" ? "opening" : "purchase"}`);
     return true;
   };
   addEventListener("keydown", (event) => {
@@ -39,6 +46,7 @@ export function offerTour(saveResult) {
   });
   // While another tab presents, the keys in the notes are meant for that tab.
   notes.addEventListener("message", ({ data }) => isTaken() || obey(data.command));
+  addEventListener("click", () => document.documentElement.classList.remove("black"));
   addEventListener("hashchange", tellNotes);
   // The notes may be opened or reloaded later.
   const timer = setInterval(() => isOffered() && tellNotes(), TELL_NOTES_MS);

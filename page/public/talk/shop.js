@@ -2,13 +2,15 @@
 // ends.
 
 import { ask, freshKey, slug } from "../api.js";
-import { isComplete } from "../verdicts.js";
+import { settingsOf } from "../strategies.js";
+import { isComplete, verdictOf } from "../verdicts.js";
 import { sleep } from "../view.js";
 import { PAGE } from "./feed.js";
 
 /**
  * @typedef {Record<"capacity" | "sold" | "oversold" | "charged" | "double_charged", number>} Counts
  * @typedef {Counts & {
+ *   event_id: string,
  *   verdict: string,
  *   purchases: Record<string, number>,
  *   invariants: Record<string, { verdict: string }>,
@@ -83,15 +85,13 @@ export class Shop {
   }
 
   /**
-   * Creates an event whose name tells "Audit" what ran, in the format of `explore/labels.js`.
+   * Creates an event whose name tells "Audit" what ran.
    * @param {string} scenario
    * @param {number} capacity
    * @param {Record<string, string>} headers of the purchases that will follow
    */
   createSale(scenario, capacity, headers) {
-    const { "lock-strategy": seats, "charge-strategy": charges, "payment-key": keys = "stable" } = headers;
-    const settings = `${scenario} seats=${seats} charges=${charges} keys=${keys}`;
-    return this.createEvent(capacity, `talk-${freshKey()}`, `Last Ticket: ${settings}`);
+    return this.createEvent(capacity, `talk-${freshKey()}`, `Last Ticket: ${settingsOf(scenario, headers)}`);
   }
 
   /**
@@ -151,6 +151,19 @@ export class Shop {
       const audit = await this.call("GET", `/v1/audit/${eventId}?wait=1s`);
       return isComplete(audit) && audit;
     });
+  }
+
+  /**
+   * Returns the verdict on the experiment that has this audit.
+   * @param {Audit} audit
+   */
+  async verdict(audit) {
+    /** @type {{ experiments: import("../verdicts.js").Experiment[] }} */
+    const { experiments } = await this.call("GET", "/v1/experiments");
+    return verdictOf(
+      audit,
+      experiments.find((it) => it.event_id === audit.event_id),
+    );
   }
 
   /**

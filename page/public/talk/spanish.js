@@ -133,5 +133,8 @@ export default {
   "“Charge Ana’s card”": "«Cobra a Ana»",
   "payment key {0}": "clave de pago {0}",
   "reply lost": "respuesta perdida",
+  "Ana pays {0} times": "Ana paga {0} veces",
+  "Race not reproduced": "No hubo carrera",
+  "tries {0} more times": "lo reintenta {0} veces",
   "tries again": "lo reintenta",
 };

@@ -100,6 +100,13 @@ export default {
   "Yes: Ana paid {0} times.": "Sí: Ana pagó {0} veces.",
   "No: Ana paid once.": "No: Ana pagó una vez.",
   "No: nothing was sold.": "No: no se vendió nada.",
+  "This strategy does not promise it.": "Esta estrategia no lo garantiza.",
+  "The audit has no verdict.": "La auditoría no tiene veredicto.",
+  "Extra charges: {0}.": "Cobros de más: {0}.",
+  "But the two purchases did not race.": "Pero las dos compras no compitieron.",
+  "but there was no race": "pero no hubo carrera",
+  "Only one instance was up, so no purchase waited in the lock cluster.":
+    "Solo había una instancia activa, así que ninguna compra esperó en el clúster de bloqueo.",
   "A card was charged twice.": "Hubo un cobro doble.",
   "the purchase key is used": "la clave de compra ya se usó",
   "the purchase key is unused": "la clave de compra está sin usar",

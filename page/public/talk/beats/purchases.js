@@ -45,10 +45,10 @@ async function payWith(shop, facts, key) {
   /** @type {Payment} */
   const payment = (facts[key] = { eventId: await shop.createSale("lost-reply", 1, headers) });
   await shop.buy("Ana", payment.eventId, headers, "card_lost_reply");
-  const { verdict, double_charged: extra } = await shop.audit(payment.eventId);
+  const audit = await shop.audit(payment.eventId);
   const { length } = await readCharges(shop, payment);
-  // The picture has two calls to the card gateway.
-  expect(length === extra + 1 && (extra === 1 || verdict === "pass"));
+  // The notes describe two calls to the card gateway.
+  expect(length === audit.double_charged + 1 && (length === 2 || (await shop.verdict(audit)) === "pass"));
   payment.isJudged = true;
   return length;
 }

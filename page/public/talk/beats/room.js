@@ -1,6 +1,7 @@
 // The beat in which the phones race for one seat, without and with the lock.
 
 import { freshKey } from "../../api.js";
+import { look } from "../../dom.js";
 import { invitation } from "../../invitation.js";
 import { drawPair } from "../../pictures/pair.js";
 import { drawHall } from "../../pictures/hall.js";
@@ -17,6 +18,7 @@ import { expect } from "../shop.js";
  */
 
 const DELAYED = "inventory.critical-section";
+const UNTESTED = "race not reproduced";
 const ALONE = "Only one phone was fast enough. Count down, and tap together.";
 
 /**
@@ -39,14 +41,18 @@ async function count(shop, side) {
     "No phone has bought the seat.",
   );
   const audit = await shop.audit(side.eventId);
-  note(side, audit);
+  await note(shop, side, audit);
   side.isCounted = true;
   return audit;
 }
 
-/** @type {(side: Side, audit: Audit) => void} */
-function note(side, { sold, purchases, verdict }) {
-  Object.assign(side, { sold, soldOut: purchases.sold_out, verdict });
+/** @type {(shop: Shop, side: Side, audit: Audit) => Promise<void>} */
+async function note(shop, side, audit) {
+  Object.assign(side, {
+    sold: audit.sold,
+    soldOut: audit.purchases.sold_out,
+    verdict: await shop.verdict(audit),
+  });
 }
 
 /** @type {(side: Side | undefined, hall: { hasLock: boolean, isInterrupted: boolean }) => SVGElement} */
@@ -54,11 +60,9 @@ function hall({ eventId, isCounted, sold, soldOut, verdict } = {}, { hasLock, is
   const title = t(hasLock ? "With the lock" : "Without the lock");
   const sale = { title, eventId, capacity: 1, sales: feed.salesOf(eventId) };
   if (!isCounted && !(eventId && isInterrupted)) return drawHall(sale);
-  // Without the lock, a clean audit only means that the buyers did not overlap. The lock is tested only if a
-  // second buyer was rejected, and the sale was not interrupted before its count.
-  const hasPassed = hasLock && isCounted && verdict === "pass" && soldOut;
-  const look = verdict === "fail" ? "bad" : hasPassed ? "good" : "unsure";
-  return drawHall({ ...sale, sold, soldOut, look, isSafe: isCounted && verdict === "pass" });
+  const shown = look(verdict).replace("plain", "unsure");
+  const cause = verdict === UNTESTED ? t("Race not reproduced") : undefined;
+  return drawHall({ ...sale, sold, soldOut, look: shown, cause, isSafe: isCounted && sold === 1 });
 }
 
 /** @type {import("./index.js").Play<{ weak?: Side, safe?: Side }>} */
@@ -74,9 +78,9 @@ export const room = {
       facts.safe = await open(shop, "raft-unfenced");
     },
     async (shop, { safe }) => {
-      const { verdict, purchases } = await count(shop, safe);
-      expect(verdict === "pass");
-      expect(purchases.sold_out, ALONE);
+      await count(shop, safe);
+      expect(safe?.verdict !== UNTESTED, ALONE);
+      expect(safe?.verdict === "pass");
     },
   ],
   retryFrom: (frame) => frame - (frame % 2),
@@ -86,7 +90,7 @@ export const room = {
   async reread(shop, facts, isInterrupted) {
     for (const side of Object.values(facts).filter(({ isCounted }) => isCounted || isInterrupted)) {
       const audit = await shop.call("GET", `/v1/audit/${side.eventId}`);
-      if (isComplete(audit)) note(side, audit);
+      if (isComplete(audit)) await note(shop, side, audit);
     }
   },
   draw: ({ weak, safe }, _, isInterrupted) =>

@@ -4,13 +4,18 @@
 import { drawIsolation } from "../../pictures/isolation.js";
 import { drawRace } from "../../pictures/race.js";
 import { emptyScene } from "../../scene.js";
+import { isComplete } from "../../verdicts.js";
 import { PAGE } from "../feed.js";
 import { LEVELS, TICKETS } from "../isolation-table.js";
 import { INTERRUPTED, expect } from "../shop.js";
 
 /**
  * @typedef {import("../../scene.js").Scene} Scene
- * @typedef {{ scene?: Scene, next?: 0 | 1 }} Facts `next` is the buyer whose write the room waits for
+ *
+ * @typedef {object} Facts
+ * @property {Scene} [scene]
+ * @property {0 | 1} [next] the buyer whose write the room waits for
+ * @property {Scene["result"]} [records] what an interrupted scene has sold
  */
 
 const [ANA, BEN] = /** @type {const} */ ([0, 1]);
@@ -42,7 +47,7 @@ class Director {
     this.facts.scene = (
       await this.shop.call("PUT", `/v1/scene?page=${PAGE}&vote=false`, setupOf(protection))
     ).scene;
-    this.facts.next = undefined;
+    this.facts.next = this.facts.records = undefined;
     await this.advance(ANA, READ);
   }
 
@@ -134,7 +139,19 @@ const play = (protection, moves, movesPerScene = moves.length) => ({
       !scene || scene.result || (await shop.call("GET", "/v1/scene")).scene?.event_id === scene.event_id,
       INTERRUPTED,
     ),
-  draw: ({ scene, next }) => drawRace(scene ?? emptyScene(setupOf(protection)), { next }),
+  // The purchases of an interrupted scene run to their end without the page.
+  async reread(shop, facts, isInterrupted) {
+    const { scene } = facts;
+    if (!isInterrupted || !scene || scene.result) return;
+    const audit = await shop.call("GET", `/v1/audit/${scene.event_id}`);
+    if (!isComplete(audit) || facts.scene !== scene) return;
+    const { sold, oversold, double_charged } = audit;
+    facts.records = { sold, oversold, double_charged, verdict: "unknown" };
+  },
+  draw({ scene = emptyScene(setupOf(protection)), next, records }) {
+    if (!records || scene.result) return drawRace(scene, { next });
+    return drawRace({ ...scene, result: records });
+  },
 });
 
 export const race = play("none", [
