@@ -240,7 +240,10 @@ async fn each_sale_of_a_lab_gets_a_record_with_its_name_and_verdict() {
     }
     let fields = ["name", "strategy", "charge_strategy", "payment_key", "verdict"];
     let describe = |record: &serde_json::Value| fields.map(|name| record[name].as_str().unwrap()).join(" ");
-    let mut records = Vec::from_iter(crate::stage::experiments::all(&shop.api).await.iter().map(describe));
+    // On a busy machine, one request may not have time for all audits.
+    let read = async || Some(crate::stage::experiments::all(&shop.api).await).filter(|all| all.len() == 8);
+    let records = testkit::eventually(testkit::DEADLINE, "a record for each sale", read).await;
+    let mut records = Vec::from_iter(records.iter().map(describe));
     shop.stop().await;
 
     records.sort();

@@ -142,9 +142,8 @@ async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_reje
     let plans = [buyers::Plan { capacity: 1, storm: None, ..plan }];
     buyers::paused::run(&shop, &plans, &buyers::Progress::default()).await.unwrap();
 
-    let buyer = plans[0].burst_order(0).buyer;
     let stale =
-        log.wait_for("inventory-", json!({ "message": "stale write rejected", "buyer": buyer })).await;
+        log.wait_for("inventory-", json!({ "message": "stale write rejected", "buyer": "Ana" })).await;
     assert_eq!(stale["reason"], "old-token");
     assert!(stale["token"].as_u64().unwrap() < stale["newer_token"].as_u64().unwrap(), "{stale}");
     assert_eq!(stale["event"], json!(plans[0].event_id(0)));
