@@ -217,7 +217,7 @@ impl Plan {
         Order {
             group,
             index,
-            idempotency_key: format!("{group}-{index}-{}-{}", self.seed, self.secret.simple()),
+            idempotency_key: format!("{group}-{index}-{}-{}-{}", self.run, self.seed, self.secret.simple()),
             buyer: Buyer::parse(buyer_name).expect("short, no control characters"),
             items: Cart::try_from(vec![line]).expect("one line"),
             card,
@@ -241,6 +241,9 @@ mod tests {
 
         let other_seed = Plan { seed: 2, ..plan.clone() };
         assert_ne!(plan.burst_order(5).idempotency_key, other_seed.burst_order(5).idempotency_key);
+        // The sides of a comparison share a secret, and their scenes share the buyers' names.
+        let other_run = Plan { run: RunId::named("b2"), ..plan.clone() };
+        assert_ne!(plan.burst_order(5).idempotency_key, other_run.burst_order(5).idempotency_key);
         assert_ne!(plan.event_id(0), other_seed.event_id(0));
         assert_ne!(plan.event_id(0), plan.storm_event_id());
     }
