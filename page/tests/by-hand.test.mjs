@@ -324,12 +324,21 @@ test("buying by hand, the locks and the audit", (t) =>
     );
 
     await t.test("Audit finds an experiment behind 100 events, and reads those pages only once", async () => {
+      // Audit starts over when the stream opens. The lab's tab proves that it is open already.
+      await page.goto("/explore?event=mine#sale");
+      await shows(page, "#stock-available", 7);
+      await shop.call("PUT", "/v1/lab", {
+        title: "Lab",
+        question: "Who pays?",
+        guesses: ["1. Ana", "2. Ben"],
+      });
+      await shows(page, "#views [href='#lab']", "Lab");
       const pages = [];
       await page.route("**/v1/events?after=*", (route) => {
         pages.push(route.request().url());
         return route.continue();
       });
-      await page.goto("/explore?event=mine#audit");
+      await openTab(page, "Audit");
       for (const name of ["first", "second"]) {
         await shows(
           page,
@@ -341,6 +350,7 @@ test("buying by hand, the locks and the audit", (t) =>
         await press(page, "Run the audit");
       }
       await page.unroute("**/v1/events?after=*");
+      await shop.call("DELETE", "/v1/stage");
     });
 
     /** Opens a new event with 9 seats. */

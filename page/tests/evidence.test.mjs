@@ -169,7 +169,7 @@ test("Explore shows what the judge says", (t) =>
 
     await t.test("a scene without a race is not green", async () => {
       await openTab(page, "Step by step");
-      await step(page, "AAAAABB", { protection: "raft-unfenced" });
+      await step(page, "AAAAAB", { protection: "raft-unfenced" });
       await shows(
         page,
         "#result[data-look=unsure]",

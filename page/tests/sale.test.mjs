@@ -168,6 +168,11 @@ test("seats and money", (t) =>
       await shop.call("POST", "/v1/rounds", round);
       await openTab(page, "Audit");
       await shows(page, "#audited [aria-pressed=true]", /fresh payment keys.*Extra charges: \d+/s);
+      await shows(
+        page,
+        "#audited .finding",
+        /^Extra charges after repeated requests, on a second event: \d+/,
+      );
     });
 
     await t.test("the pictures hold the smallest, the largest and unknown sales", async () => {

@@ -210,6 +210,7 @@ function draw() {
   if (!audits) return;
   const open =
     audits.find(({ id }) => id === opened) ??
+    audits.find(({ report, isEarlier }) => report.verdict === "fail" && !isEarlier) ??
     audits.find(({ verdict, isEarlier }) => look(verdict) === "bad" && !isEarlier) ??
     audits[0];
   const { title, report, readAt, isOld } = open;

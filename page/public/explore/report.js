@@ -53,7 +53,11 @@ export function describeVerdict(report, { experiment, judged, round }) {
     ? verdictOf(report, judged ?? (round && { verdict: "unknown" }))
     : report.verdict;
   if (verdict === report.verdict) return { verdict, finding: findingOf(report) };
-  if (round && verdict !== "race not reproduced") return { verdict, finding: describe(round, "", "") };
+  if (round && verdict !== "race not reproduced") {
+    const extra = round.result?.storm?.double_charged;
+    const damage = extra ? t("Extra charges after repeated requests, on a second event: {0}.", extra) : "";
+    return { verdict, finding: describe(round, "", damage) };
+  }
 
   const why = {
     "records agree": t("No verdict on the race: the shop has no result for this run."),

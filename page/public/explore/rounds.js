@@ -141,7 +141,7 @@ export function describe(round, kept, broken) {
     : t("The audit has no verdict.");
 }
 
-/** @type {(hasRaced: boolean, isAboutClicks: boolean) => string} Says why a run without damage is no pass. */
+/** @type {(hasRaced: boolean, isAboutClicks: boolean) => string} Why a run without damage does not pass. */
 export function whyUntested(hasRaced, isAboutClicks) {
   if (hasRaced) return t("This strategy does not promise it.");
   return isAboutClicks ? t("But no buyer’s clicks overlapped.") : t("But nobody raced for the last seat.");

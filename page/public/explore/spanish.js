@@ -51,6 +51,8 @@ Object.assign(SPANISH, {
   "A response was lost, and this strategy can buy more than once. The audit counts the charges.":
     "Se perdió una respuesta, y esta estrategia puede comprar más de una vez. La auditoría cuenta los cargos.",
   "The audit has found a broken promise.": "La auditoría encontró una promesa rota.",
+  "Extra charges after repeated requests, on a second event: {0}.":
+    "Cobros de más tras solicitudes repetidas, en un segundo evento: {0}.",
   "Buyers without a ticket or a refusal: {0}.": "Compradores sin boleto ni rechazo: {0}.",
   "The lock cluster has no quorum": "El clúster no tiene quórum",
   "The shop restarted during this round.": "La tienda se reinició durante esta ronda.",
