@@ -265,8 +265,8 @@ mod tests {
     #[test]
     fn the_leader_is_cut_off_only_if_a_majority_can_replace_it() {
         let reason = |voters: usize, nodes: usize| {
-            let cluster = json!({ "voters": voters, "nodes": vec![0; nodes], "connected_ids": [] });
-            unsuitable_reason(&serde_json::from_value(cluster).unwrap())
+            let node = serde_json::from_value(json!({ "url": "http://member", "health": "up" })).unwrap();
+            unsuitable_reason(&ClusterView { voters, nodes: vec![node; nodes], ..ClusterView::default() })
         };
 
         assert_eq!(reason(3, 3), None);

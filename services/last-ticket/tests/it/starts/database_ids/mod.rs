@@ -137,6 +137,10 @@ for_each_engine! {
             let setting = shop.assert_refuses(&lost.join(" and ")).await;
             let (first_id, second_id) = setting[0].split_once('+').unwrap();
             for (accepted, missing) in [(first_id, lost[1]), (second_id, lost[0])] {
+                // The other two may have stored the id that the previous start accepted.
+                for service in SERVICES.into_iter().filter(|service| !lost.contains(service)) {
+                    shop.restore("whole", service).await;
+                }
                 shop.config.accept.accept_databases = vec![accepted.to_owned()];
                 assert_eq!(shop.assert_refuses(missing).await, setting);
             }
