@@ -185,7 +185,7 @@ pub struct RaceArgs {
     #[arg(long, env = "LOADTEST_RACE_REPLAY_KEYS", value_parser = FalseyValueParser::new())]
     pub replay_keys: bool,
 
-    /// A request that confirms an order, such as a webhook, as 'METHOD URL [BODY]'; repeatable. Each order
+    /// A request that confirms an order, such as a webhook, as `METHOD URL [BODY]`; repeatable. Each order
     /// gets the first, and one order gets all of them repeatedly. Use with --count
     #[arg(long, env = "LOADTEST_RACE_CONFIRM", hide_env_values = true, value_name = "REQUEST")]
     pub confirm: Vec<String>,
