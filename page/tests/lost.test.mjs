@@ -42,7 +42,11 @@ test("every ticket is in the picture", (t) =>
         await checkRounds(3, 8);
         if (point === "inventory.after-hold") {
           await checkRounds(30, 20);
-          await shows(page, ".lane[aria-label=raft-unfenced] .status", /But nobody raced for the last seat/);
+          await shows(
+            page,
+            ".lane[aria-label=raft-unfenced] .status",
+            /But no buyers raced for the last seat/,
+          );
           await openTab(page, "Time line");
           await page.locator("#race-0 circle").first().waitFor();
           await checkScreens("replies");

@@ -144,5 +144,5 @@ export function describe(round, kept, broken) {
 /** @type {(hasRaced: boolean, isAboutClicks: boolean) => string} Why a run without damage does not pass. */
 export function whyUntested(hasRaced, isAboutClicks) {
   if (hasRaced) return t("This strategy does not promise it.");
-  return isAboutClicks ? t("But no buyer’s clicks overlapped.") : t("But nobody raced for the last seat.");
+  return isAboutClicks ? t("But no buyer’s clicks overlapped.") : t("But no buyers raced for the last seat.");
 }

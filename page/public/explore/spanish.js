@@ -46,7 +46,7 @@ Object.assign(SPANISH, {
   "More tickets than seats.": "Más boletos que asientos.",
   "Some buyers got the same seat.": "Varios recibieron el mismo asiento.",
   "Seats stay empty: the writes overwrote each other.": "Quedan asientos vacíos: se perdieron escrituras.",
-  "But nobody raced for the last seat.": "Pero nadie compitió por el último asiento.",
+  "But no buyers raced for the last seat.": "Pero nadie compitió por el último asiento.",
   "But no buyer’s clicks overlapped.": "Pero los clics no fueron simultáneos.",
   "A response was lost, and this strategy can buy more than once. The audit counts the charges.":
     "Se perdió una respuesta, y esta estrategia puede comprar más de una vez. La auditoría cuenta los cargos.",
@@ -316,7 +316,7 @@ Object.assign(SPANISH, {
   "Mutex": "Mutex",
   "No quorum": "Sin quórum",
   "Slow work": "Trabajo lento",
-  "Crash of checkout": "Caída de checkout",
+  "Crash of checkout": "Caída de Caja",
   "Leader failure": "Fallo del líder",
   "no seat lock": "sin bloqueo de asientos",
   "seat lock alone": "solo bloqueo de asientos",

@@ -1,8 +1,8 @@
 //! [`PausedHolder`]: the scene that shows why writes need fencing.
 //!
 //! ```text
-//! Ana    gets the lock, reads "1 seat is free", is paused . . . . . . . . . . . . . . . . continues, and
-//! writes Ben                  waits for the lock until her session expires, reads, buys the seat
+//! Ana    gets the lock, reads "1 seat is free", is paused . . . . . . . . . . . . . continues, and writes
+//! Ben           waits for the lock until her session expires, reads, buys the seat
 //! ```
 //!
 //! Each step waits for the previous one, not for a fixed time, so the order is the same on a slow machine.

@@ -8,10 +8,8 @@
 //! | | what must be true | records |
 //! |---|---|---|
 //! | I1 | capacity = available + held + sold, none below 0 | inventory |
-//! | I2 | no more sold than there are seats, or than a buyer may have; every ticket belongs to one finished
-//! purchase | inventory, checkout |
-//! | I3 | a completed purchase is charged its price once, a rejected or cancelled one costs nothing |
-//! checkout, payment gateway |
+//! | I2 | no more sold than there are seats, or than a buyer may have; every ticket belongs to one finished purchase | inventory, checkout |
+//! | I3 | a completed purchase is charged its price once, a rejected or cancelled one costs nothing | checkout, payment gateway |
 //! | I4 | one buyer and key: at most one purchase, at most one charge | checkout, payment gateway |
 //! | I5 | no more refunded than charged | payment gateway, billing |
 //! | I6 | nothing is unfinished after its deadline | checkout, inventory, billing |
@@ -19,8 +17,7 @@
 //! | I8 | the fencing tokens of accepted writes never decrease | inventory |
 //! | I10 | no buyer was refused a free seat | inventory, checkout |
 //! | I11 | the records of all services agree about each purchase | all four |
-//! | I12 | each sale, hold, payment and ledger entry belongs to an event; `shop.rs` checks it for the whole
-//! shop | all four |
+//! | I12 | each sale, hold, payment and ledger entry belongs to an event; `shop.rs` checks it for the whole shop | all four |
 //!
 //! I9 (contention never causes a 5xx other than 503) leaves no records, so the load test's buyers check it.
 //!
