@@ -40,7 +40,7 @@ export async function whileSlow(shop, service, delay, work) {
 }
 
 /**
- * Reserves 100 ports until this process ends, and returns the first. As with `free_ports` in libs/kit, the
+ * Reserves 100 ports until this process ends, and returns the first. As with Rust's `free_ports`, the
  * process that listens on the first port owns the others. They are below the ports of outgoing connections.
  */
 export async function reservePorts() {

@@ -10,7 +10,7 @@ const REPORT_CSS: &str = include_str!("../../templates/report.css");
 
 /// Returns the style sheet with the font embedded, because a report is shared as a single file.
 pub(super) fn sheet() -> String {
-    let font_faces = ticketing_page::FONTS.map(|(weight, font)| {
+    let font_faces = page::FONTS.map(|(weight, font)| {
         let url = format!("data:font/woff2;base64,{}", BASE64_STANDARD.encode(font));
         format!("@font-face {{ font-family: \"Ticket Sans\"; font-weight: {weight}; src: url({url}) }}\n")
     });
@@ -33,7 +33,7 @@ mod tests {
 
     #[test]
     fn a_report_has_the_colours_of_the_page() {
-        let page_css = str::from_utf8(ticketing_page::file("explore/explore.css").unwrap()).unwrap();
+        let page_css = str::from_utf8(page::file("explore/explore.css").unwrap()).unwrap();
         for name in ["--paper:", "--card:", "--ink:", "--soft:", "--line:", "--good:", "--bad:", "--unsure:"]
         {
             let declaration = page_css.lines().find(|line| line.contains(name)).expect(name);

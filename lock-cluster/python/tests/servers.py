@@ -25,7 +25,7 @@ PATIENCE = 60
 
 
 def reserve_ports():
-    """Yields ports in blocks of 100. As in libs/kit, the process that listens on the first port of a block
+    """Yields ports in blocks of 100. As in Rust, the process that listens on the first port of a block
     owns the others.
     """
     # Below the ports that the system gives to connections, so that a killed server finds its port free again.

@@ -35,7 +35,7 @@ const SAFE = ["raft", "unique"];
 const STORED = "orders";
 
 /**
- * Whether the shop guarantees that it did nothing, by the rule of `Problem::failure` in libs/kit. A proxy's
+ * Whether the shop guarantees that it did nothing, by the rule of `Problem::failure` in Rust. A proxy's
  * response has no slug, and guarantees nothing.
  * @param {ShopResponse} response
  */

@@ -52,7 +52,7 @@ impl PageFiles {
         }
 
         match self {
-            Self::BuiltIn => ticketing_page::file(name).map(Cow::Borrowed),
+            Self::BuiltIn => page::file(name).map(Cow::Borrowed),
             Self::Folder(folder) => {
                 // A symbolic link could lead out of the folder.
                 let path = tokio::fs::canonicalize(folder.join(name)).await.ok()?;

@@ -59,8 +59,8 @@ fn seeds() -> std::ops::Range<u64> {
 impl Shop {
     async fn new(db: &TestDb, seed: u64) -> Self {
         let url = |service: usize| db.url_for(SERVICES[service].name());
-        let checkout = Db::connect(&url(CHECKOUT), ticketing_migrations::CHECKOUT).await.unwrap();
-        let inventory = Db::connect(&url(INVENTORY), ticketing_migrations::INVENTORY).await.unwrap();
+        let checkout = Db::connect(&url(CHECKOUT), migrations::CHECKOUT).await.unwrap();
+        let inventory = Db::connect(&url(INVENTORY), migrations::INVENTORY).await.unwrap();
         let databases = [checkout, inventory];
         let both = async |service| {
             [start(service, &databases[service]).await, start(service, &databases[service]).await]

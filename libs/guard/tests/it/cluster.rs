@@ -289,7 +289,7 @@ async fn checkout_and_billing_allow_a_batching_delay() {
 async fn the_late_read_of_an_earlier_holder_does_not_lower_the_fence() {
     let cluster = LockCluster::start(1).await;
     let database = testkit::sqlite();
-    let db = Db::connect(database.url(), ticketing_migrations::BILLING).await.expect("a database");
+    let db = Db::connect(database.url(), migrations::BILLING).await.expect("a database");
     let guards = new_instance(&cluster, "one");
 
     // Use two different locks to get two tokens without waiting for an expiry.

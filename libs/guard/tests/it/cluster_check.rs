@@ -53,7 +53,7 @@ async fn assert_eventually_rejected(guards: &Guards, cluster: &LockCluster, db: 
 
 testkit::for_each_engine! {
     async fn an_instance_with_another_cluster_gets_no_lock_until_the_others_have_stopped(database: TestDb) {
-        let db = Db::connect(database.url(), ticketing_migrations::BILLING).await.expect("a database");
+        let db = Db::connect(database.url(), migrations::BILLING).await.expect("a database");
         let (mut cluster, mut other_cluster) = tokio::join!(LockCluster::start(1), LockCluster::start(1));
         let first = start_instance(&cluster, &db).await.expect("the first instance");
         drop(enter_retrying(&first, Strategy::Raft, &["event/1".to_owned()], WAIT).await.expect("a lock"));

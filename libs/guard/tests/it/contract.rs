@@ -103,7 +103,7 @@ impl Fixture {
 
 /// Connects to the database, and inserts the events `a` to `d`, so that there are rows to lock.
 async fn connect_and_insert_events(database: &TestDb) -> Db {
-    let db = Db::connect(database.url(), ticketing_migrations::INVENTORY).await.expect("a database");
+    let db = Db::connect(database.url(), migrations::INVENTORY).await.expect("a database");
     db.write(|mut tx| async move {
         // Only the ids matter; the other columns get placeholder values.
         let insert = "insert into event select id, id, 1, 1, 1, 'EUR', null, 0, 0, now()

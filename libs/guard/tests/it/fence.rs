@@ -11,7 +11,7 @@ use testkit::{DEADLINE, LockCluster, TestDb};
 use ticketing_types::{ChargeStrategy, Strategy};
 
 async fn connect_and_insert(database: &TestDb, insert: &'static str) -> Db {
-    let db = Db::connect(database.url(), ticketing_migrations::BILLING).await.expect("a database");
+    let db = Db::connect(database.url(), migrations::BILLING).await.expect("a database");
     with_writer!(db, c => sqlx::query(insert).execute(c).await.map(drop)).expect("rows");
     db
 }

@@ -13,7 +13,7 @@ use crate::domain::payment::Payment;
 pub(crate) use refunds::{NotReserved, Refund, RefundStatus};
 
 /// The migrations of this service's database.
-pub const MIGRATIONS: Migrations = ticketing_migrations::BILLING;
+pub const MIGRATIONS: Migrations = migrations::BILLING;
 
 /// A handle to the database. Clones share its connections and batches.
 #[derive(Debug, Clone)]

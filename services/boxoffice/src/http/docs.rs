@@ -29,8 +29,7 @@ pub(super) fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
     // The default validator is a server on the internet.
     .validator_url("none");
 
-    let initializer_script =
-        async || ([(header::CONTENT_TYPE, JAVASCRIPT_MEDIA_TYPE)], ticketing_page::DOCS_SCRIPT);
+    let initializer_script = async || ([(header::CONTENT_TYPE, JAVASCRIPT_MEDIA_TYPE)], page::DOCS_SCRIPT);
     Router::new()
         .merge(SwaggerUi::new("/docs"))
         .route("/docs/swagger-initializer.js", get(initializer_script))

@@ -26,7 +26,7 @@ pub use progress::PurchaseWrite;
 use progress::{Update, update_all};
 
 /// The migrations of this service's database.
-pub const MIGRATIONS: Migrations = ticketing_migrations::CHECKOUT;
+pub const MIGRATIONS: Migrations = migrations::CHECKOUT;
 
 const ONE_PURCHASE_PER_ID: UniqueIndex =
     UniqueIndex { name: "purchase_pkey", columns: "purchase.purchase_id" };

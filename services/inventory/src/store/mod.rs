@@ -32,7 +32,7 @@ use ticketing_types::{Buyer, EventId, HoldId, Money, SectionTimings};
 pub(crate) use section::{HoldWrite, statement};
 
 /// The migrations of this service's database.
-pub const MIGRATIONS: Migrations = ticketing_migrations::INVENTORY;
+pub const MIGRATIONS: Migrations = migrations::INVENTORY;
 
 /// A handle to the database. Clones share its connections.
 #[derive(Clone, Debug)]

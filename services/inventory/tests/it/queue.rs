@@ -22,7 +22,7 @@ const COUNT_BLOCKED_CONNECTIONS: &str =
 async fn another_event_sells_while_more_buyers_than_connections_wait_for_a_lock_of_the_database() {
     let Some(server) = testkit::postgres().await else { return };
     let shop = Shop::open_with(&server, 1, |config| config.guard.lock_wait = LOCK_WAIT).await;
-    let db = Db::connect(server.url(), ticketing_migrations::INVENTORY).await.expect("a database");
+    let db = Db::connect(server.url(), migrations::INVENTORY).await.expect("a database");
     let other_instance = Guards::new(ClientConfig::default()).in_database(db.clone());
 
     for strategy in [Strategy::Row, Strategy::Advisory] {

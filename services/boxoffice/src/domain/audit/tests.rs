@@ -186,7 +186,7 @@ fn the_page_knows_the_sentence_for_a_sale_without_fencing_tokens() {
     inventory(&mut records).accepted_tokens.clear();
     let sentence = &audit(&records).invariants[&I8].detail;
 
-    let script = str::from_utf8(ticketing_page::file("explore/report.js").unwrap()).unwrap();
+    let script = str::from_utf8(page::file("explore/report.js").unwrap()).unwrap();
     assert!(script.contains(&format!("const NO_TOKENS = \"{sentence}\";")), "update report.js: {sentence}");
 }
 

@@ -9,9 +9,9 @@
 //! that of a new database, and later migrations need no special case.
 
 use anyhow::{Context as _, ensure};
+use migrations::first_release::{CONVERSIONS, Conversion};
 use sqlx::migrate::{AppliedMigration, Migrate, Migration, Migrator};
 use sqlx::{AssertSqlSafe, SqlSafeStr as _};
-use ticketing_migrations::first_release::{CONVERSIONS, Conversion};
 
 /// The table in which sqlx records the migrations.
 pub(crate) const HISTORY_TABLE: &str = "_sqlx_migrations";

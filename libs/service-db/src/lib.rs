@@ -76,10 +76,10 @@ pub use errors::{
     problem_after_effect,
 };
 pub use kit_text::postgres_url::per_service_url;
+pub use migrations::Migrations;
 pub use pool::__in_time as in_time;
 pub use postgres::{ServerWait, connect_to_postgres, drop_postgres_database, has_fsync};
 pub use sqlite::sqlite_url;
-pub use ticketing_migrations::Migrations;
 pub use tx::{Ended, Tx};
 
 #[doc(hidden)]

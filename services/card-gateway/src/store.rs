@@ -18,7 +18,7 @@ use ticketing_types::{Card, Currency, Money, PaymentId};
 use crate::domain::history::{Entry, History};
 
 /// The migrations of this service's database.
-pub const MIGRATIONS: Migrations = ticketing_migrations::GATEWAY;
+pub const MIGRATIONS: Migrations = migrations::GATEWAY;
 
 /// Reads and appends ledger entries. Clones share the database.
 #[derive(Debug, Clone)]
