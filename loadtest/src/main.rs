@@ -51,7 +51,7 @@ fn main() -> ExitCode {
 fn run(args: Args) -> anyhow::Result<u8> {
     // sqlx would warn that dropping a database is a slow statement.
     let filter = format!("{},sqlx::query=error", telemetry::QUIET_FILTER);
-    telemetry::init(&args::defaults(), &filter, telemetry::LogRules::default());
+    telemetry::init(&args::defaults(), &filter, service_core::log_rules::LogRules::default());
     limits::raise_nofile();
     match args.command {
         Command::Run(args) => loadtest::run::run(args),

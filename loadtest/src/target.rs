@@ -12,8 +12,8 @@ use std::sync::Once;
 use anyhow::Context as _;
 use buyers::{RunId, Shop, Tether, Verdict};
 use kit_output::errln;
+use kit_text::input::{browser_url, with_scheme, without_password};
 use kit_text::postgres_url::per_service_url;
-use service_kit::input::{browser_url, with_scheme, without_password};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
@@ -249,7 +249,7 @@ impl Target {
 }
 
 fn assign_free_ports(command: &mut Command) -> anyhow::Result<()> {
-    let ports = service_kit::free_ports(PORT_FLAGS.iter().map(|(_, count)| count).sum())?;
+    let ports = kit_host::free_ports(PORT_FLAGS.iter().map(|(_, count)| count).sum())?;
     let mut unassigned_ports = ports.iter().map(u16::to_string);
     for (flag, count) in PORT_FLAGS {
         let ports_of_flag: Vec<_> = unassigned_ports.by_ref().take(count).collect();
@@ -270,7 +270,7 @@ async fn describe_temporary_shop(args: &ShopArgs, database_url: Option<&String>)
             Err(error) if url.contains("***") => {
                 anyhow::bail!("in --database-url, replace *** with the password: {error:#}")
             }
-            Err(error) => match service_kit::Machine::overload() {
+            Err(error) => match service_kit::machine::Machine::overload() {
                 Some(overload) => anyhow::bail!("cannot reach PostgreSQL: {error:#}\n{overload}"),
                 None => anyhow::bail!("cannot use the server of --database-url: {error:#}"),
             },

@@ -7,8 +7,9 @@
 
 use std::collections::BTreeMap;
 
+use service_core::fault_syntax::Effect;
 use ticketing_types::audit::AuditReport;
-use ticketing_types::{Card, ChargeStrategy, Effect, Strategy};
+use ticketing_types::{Card, ChargeStrategy, Strategy};
 
 use crate::failover::Failover;
 use crate::held_lock::Observations;

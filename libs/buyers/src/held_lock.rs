@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use lock_api::{Lock, LoggedEntry};
 use reqwest::header::HeaderMap;
-use service_kit::breakpoints::BreakpointSettings;
+use service_core::breakpoints::BreakpointSettings;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 

@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn a_restart_is_detected_even_if_no_counter_decreased() {
         let scrape_new_process = || {
-            let metrics = service_kit::Metrics::new("billing", "billing-1").encode();
+            let metrics = service_kit::metrics::Metrics::new("billing", "billing-1").encode();
             LockCounters { instances: [(("billing", String::new()), Some(metrics))].into() }
         };
         let first = scrape_new_process();

@@ -2,9 +2,10 @@
 
 use reqwest::RequestBuilder;
 use reqwest::header::{HeaderMap, HeaderName};
+use service_core::fault_syntax::FaultSpec;
 use ticketing_types::checkout::BuyTickets;
 use ticketing_types::{
-    Buyer, CallContext, Card, Cart, ChargeStrategy, FaultSpec, Line, PaymentKey, Quantity, Strategy, header,
+    Buyer, CallContext, Card, Cart, ChargeStrategy, Line, PaymentKey, Quantity, Strategy, header,
 };
 
 /// One buyer's purchase request, with the strategies that the services should use for it.

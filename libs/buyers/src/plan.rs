@@ -7,9 +7,8 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::Serialize;
-use ticketing_types::{
-    Buyer, Card, Cart, ChargeStrategy, Effect, EventId, FaultSpec, Line, PaymentKey, Quantity, Strategy,
-};
+use service_core::fault_syntax::{Effect, FaultSpec};
+use ticketing_types::{Buyer, Card, Cart, ChargeStrategy, EventId, Line, PaymentKey, Quantity, Strategy};
 
 use crate::{Order, Race};
 

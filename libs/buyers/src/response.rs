@@ -8,10 +8,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kit_text::file::KIB;
 use reqwest::StatusCode;
 use reqwest::header::HeaderMap;
 use serde::Deserialize;
-use service_kit::file::KIB;
 use service_kit::response_body::{self, BodyError, TooLarge};
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
 use ticketing_types::inventory::Ticket;
@@ -307,7 +307,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_oversized_response_is_an_unknown_outcome_and_is_not_retried() {
-        let request = service_kit::http_client().post(testkit::oversized_server(201).await);
+        let request = service_kit::client::http_client().post(testkit::oversized_server(201).await);
         let response = PurchaseResponse::read(request.send().await).await;
         assert_eq!(response.label(), "response-too-large");
         assert!(response.is_silent() && !response.is_final());
@@ -316,7 +316,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_refused_connection_is_not_a_timeout() {
-        let client = service_kit::http_client();
+        let client = service_kit::client::http_client();
         // Port 1 on loopback: nothing listens there.
         let response = PurchaseResponse::read(client.get("http://127.0.0.1:1/").send().await).await;
         assert_eq!(response.label(), "connection-refused");

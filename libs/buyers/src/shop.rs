@@ -11,11 +11,11 @@ mod faults;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use kit_text::input::without_password;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use service_kit::input::without_password;
 use service_kit::response_body::{self, BodyError, TooLarge};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::PurchaseView;
@@ -108,7 +108,7 @@ impl Shop {
     /// Creates the client. If the size of the shop's listen backlog is known, new connections are throttled
     /// so that they do not overflow it.
     fn with_backlog(base: &str, backlog_len: Option<usize>) -> reqwest::Result<Self> {
-        let mut http = service_kit::http_client_builder()
+        let mut http = service_kit::client::http_client_builder()
             .redirect(reqwest::redirect::Policy::none())
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
             .tcp_nodelay(true)
@@ -379,7 +379,7 @@ impl Shop {
         let unreachable = |error: reqwest::Error| ShopError::Unreachable {
             what,
             base: without_password(&self.base),
-            cause: service_kit::peer::causes(&error.without_url()),
+            cause: service_kit::client::causes(&error.without_url()),
         };
         let response = request.timeout(REQUEST_TIMEOUT).send().await.map_err(unreachable)?;
         let status = response.status();

@@ -1,14 +1,14 @@
 //! [`Stepper`]: a real purchase that waits at a breakpoint until the client lets it continue.
 //!
 //! The client chooses the order of the steps, so that order is the same on a slow machine. A breakpoint
-//! expires unless it is renewed ([`service_kit::breakpoints`]), and a task does that for as long
+//! expires unless it is renewed ([`service_core::breakpoints`]), and a task does that for as long
 //! as the stepper exists. If the client crashes, the purchase continues by itself.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use reqwest::header::{HeaderMap, HeaderValue};
-use service_kit::breakpoints::BreakpointSettings;
+use service_core::breakpoints::BreakpointSettings;
 use ticketing_types::header::BREAKPOINTS;
 use ticketing_types::stepping::Report;
 use tokio::sync::Mutex;

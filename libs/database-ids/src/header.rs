@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use axum::http::{HeaderMap, HeaderName};
-use service_kit::Peer;
+use service_kit::peer::Peer;
 
 use crate::id::{Accepted, DatabaseId, Mark, Service};
 

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use service_kit::{Peer, Problem};
+use service_core::problem::Problem;
+use service_kit::peer::Peer;
 use ticketing_types::ProblemKind;
 
 use crate::header::Ids;

@@ -12,8 +12,12 @@ use std::time::Duration;
 use axum::http::{HeaderMap, HeaderValue};
 use futures::future::{BoxFuture, join_all, ready};
 use parking_lot::Mutex;
+use service_core::problem::Problem;
 use service_db::{Db, in_time};
-use service_kit::{HeaderCheck, HttpService, Peer, Problem, ServiceArgs};
+use service_kit::args::ServiceArgs;
+use service_kit::header_check::HeaderCheck;
+use service_kit::peer::Peer;
+use service_kit::service::HttpService;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -93,7 +97,7 @@ impl Partners {
                 }
             };
             tokio::join!(
-                service_kit::repeat(WATCH_INTERVAL, shutdown.clone(), compare),
+                service_kit::tasks::repeat(WATCH_INTERVAL, shutdown.clone(), compare),
                 shutdown.run_until_cancelled(follow_queue),
             );
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use lock_client::ClientConfig;
 use service_db::Db;
-use service_kit::LockArgs;
+use service_kit::args::LockArgs;
 use service_kit::args::ms;
 use ticketing_types::{ChargeStrategy, Strategy, default};
 

@@ -12,11 +12,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use futures::stream::{FuturesUnordered, StreamExt as _};
+use kit_text::Secret;
+use kit_text::input::http_url;
 use lock_client::ClientConfig;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 use serde_json::Value;
 use service_db::{Agreement, Db, Proposal};
-use service_kit::{Secret, bearer, input::http_url, response_body};
+use service_kit::{bearer, response_body};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -153,8 +155,9 @@ struct Checker {
 impl Checker {
     fn new(cluster: &ClientConfig, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<Self> {
         let urls: Vec<_> = cluster.urls.iter().filter_map(|url| http_url(url).ok()).collect();
-        let mut http =
-            service_kit::http_client_builder().connect_timeout(RESPONSE_TIMEOUT).timeout(RESPONSE_TIMEOUT);
+        let mut http = service_kit::client::http_client_builder()
+            .connect_timeout(RESPONSE_TIMEOUT)
+            .timeout(RESPONSE_TIMEOUT);
         if !urls.iter().any(|url| url.starts_with("https:")) {
             // Reading the system's certificates would delay each start.
             http = http.tls_certs_only([]);

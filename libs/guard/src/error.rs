@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::log::LOCK_ERRORS;
 use ticketing_types::{ProblemKind, Strategy};
 
@@ -41,7 +41,7 @@ impl GuardError {
     ];
 
     /// The field that an error response has if retries will fail until the service is reconfigured.
-    pub const PERMANENT: &'static str = service_kit::problem::PERMANENT;
+    pub const PERMANENT: &'static str = service_core::problem::PERMANENT;
 
     /// Returns the response's slug, detail and `Retry-After` delay. Its status is always 503.
     pub fn response_parts(&self) -> (&'static str, Cow<'static, str>, Duration) {

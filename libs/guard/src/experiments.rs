@@ -4,8 +4,8 @@
 //!
 //! The *presenter* is the person who demonstrates the shop, and can step through a request as in a debugger.
 
-use service_kit::Problem;
-use service_kit::faults::Hit;
+use service_core::faults::Hit;
+use service_core::problem::Problem;
 use ticketing_types::CallContext;
 use ticketing_types::stepping::{Report, Step};
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use service_kit::Metrics;
+use service_kit::metrics::Metrics;
 
 /// The counters of one service instance. Clones share them.
 #[derive(Clone, Debug, Default)]

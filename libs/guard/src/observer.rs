@@ -6,7 +6,8 @@
 //! breakpoints for the *presenter* (the person who demonstrates the shop), and injects faults.
 
 use chrono::{DateTime, SubsecRound as _, Utc};
-use service_kit::{Faults, Problem};
+use service_core::faults::Faults;
+use service_core::problem::Problem;
 use ticketing_types::stepping::Step;
 use ticketing_types::{CallContext, SectionTimings};
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
-use service_kit::Metrics;
+use service_kit::metrics::Metrics;
 use service_kit::metrics::latency_histogram;
 use ticketing_types::Strategy;
 

@@ -7,9 +7,9 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, bail};
 use futures::future::BoxFuture;
+use kit_text::input::{with_scheme, without_password};
 use migrations::Migrations;
-use service_kit::Attempts;
-use service_kit::input::{with_scheme, without_password};
+use service_core::retries::Attempts;
 use tokio::time::timeout;
 
 use crate::{

@@ -10,7 +10,7 @@
 
 use std::{io, time::Duration};
 
-use service_kit::Problem;
+use service_core::problem::Problem;
 
 use crate::codes::{Cause, Classification};
 

@@ -1,20 +1,22 @@
-//! What the lock cluster and the services of the shop have in common: how they respond, call each other,
-//! start and stop. No SQL, no business rules.
+//! How the lock cluster and the services of the shop respond, call each other, start and stop. No SQL, no
+//! business rules. What needs no network is in the crate `service-core`.
 //!
-//! | folder | what it does | begin with |
+//! Each part imports only from those below it:
+//!
+//! | part | what it does | begin with |
 //! |---|---|---|
-//! | `serving` | turns routes into a complete HTTP service, whose errors are problems (RFC 9457) | [`HttpService`], [`Problem`] |
-//! | `calling` | calls another service, and retries; the outcome is done, not done or **unknown** | [`Peer`], [`Attempts`] |
-//! | `experiments` | injects faults at named points, and runs a request step by step | [`faults`], [`breakpoints`] |
+//! | `args.rs` | defines the common flags | [`args`] |
+//! | `serving` | turns routes into a complete HTTP service | [`service`], [`server`] |
+//! | `calling` | calls another service, and retries; the outcome is done, not done or **unknown** | [`peer`] |
 //! | `observing` | writes logs, Prometheus metrics and OpenTelemetry traces | [`telemetry`], [`metrics`], [`traces`] |
-//! | `starting` | reads the common flags, finds ports, and turns signals into a shutdown | [`args`], [`shutdown`] |
-//!
-//! [`mod@file`], [`input`], [`secret`], [`shell_word`] and [`table()`] come from the crate `kit-text`.
+//! | `connecting` | creates HTTP clients, and reads responses up to a limit | [`client`], [`response_body`] |
+//! | `starting` | raises the open file limit, and turns signals into a shutdown | [`limits`], [`shutdown`] |
 //!
 //! Starting a service:
 //!
 //! ```no_run
-//! # use service_kit::*;
+//! # use service_core::faults::Faults;
+//! # use service_kit::{hosts::Hosts, server::{Running, bind, serve}, service::HttpService};
 //! # use tokio_util::sync::CancellationToken;
 //! # async fn start(shutdown: CancellationToken) -> anyhow::Result<Running> {
 //! # let (routes, openapi) = (axum::Router::new(), utoipa::openapi::OpenApi::default());
@@ -25,37 +27,16 @@
 //! # }
 //! ```
 
+pub mod args;
 mod calling;
-mod experiments;
+mod connecting;
 mod observing;
 mod serving;
 mod starting;
 
-// Other crates name a module without its folder, as in `service_kit::faults`.
-pub use calling::{instances, peer, ready, response_body};
-pub use experiments::{breakpoints, faults};
-pub use observing::{machine, metrics, profile, telemetry, traces};
-pub use serving::{bearer, extract, hosts, problem, server, service};
-pub use starting::{args, limits, shutdown};
-
-pub use calling::header_check::HeaderCheck;
-pub use calling::outgoing::{NoResponse, Outgoing};
-pub use calling::peer::{CallError, Peer, PeerResponse, http_client, http_client_builder};
-pub use calling::retries::{Attempts, backoff_after};
-pub use experiments::fault_syntax::{Effect, FaultSpec};
-pub use experiments::faults::{Faults, RequestFault};
-pub use kit_text::{Secret, address, file, input, secret, shell_word, table, table_of_numbers};
-pub use observing::machine::Machine;
-pub use observing::metrics::Metrics;
-pub use observing::overload::{OverloadClock, report_overload};
-pub use serving::connection_slots::{Slot, Slots};
-pub use serving::extract::{ApiJson, ApiPath, ApiQuery};
-pub use serving::hosts::Hosts;
-pub use serving::problem::{Failure, FieldError, Problem};
-pub use serving::server::{Remote, Running, Starting, bind, serve};
-pub use serving::service::HttpService;
-pub use serving::tasks::{Tasks, repeat};
-pub use starting::args::{LockArgs, LogFormat, PresenterArgs, ServiceArgs, TelemetryArgs};
-pub use starting::free_ports::free_ports;
-pub use starting::installed_postgres::installed_postgres;
-pub use starting::reserved_port::ReservedPort;
+// Other crates name a module without its folder, as in `service_kit::peer`.
+pub use calling::{header_check, instances, outgoing, peer, ready};
+pub use connecting::{client, response_body};
+pub use observing::{machine, metrics, overload, profile, telemetry, traces};
+pub use serving::{bearer, connection_slots, extract, hosts, server, service, tasks};
+pub use starting::{limits, shutdown};

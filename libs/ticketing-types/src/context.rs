@@ -4,12 +4,13 @@
 //! settings from the headers, and forwards them when it calls another service. A request without a trace
 //! gets one here, so that one purchase has one trace in all logs.
 
-use axum::extract::FromRequestParts;
-use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use service_kit::extract::parse_header;
-use service_kit::traces::{new_traceparent, trace_id};
-use service_kit::{Problem, RequestFault};
+use axum_core::extract::FromRequestParts;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use service_core::faults::RequestFault;
+use service_core::headers::parse_header;
+use service_core::problem::Problem;
+use service_core::trace_context::{new_traceparent, trace_id};
 
 use crate::{ChargeStrategy, PaymentKey, ProblemKind, Strategy, header};
 
@@ -173,8 +174,8 @@ fn traceparent_or_new(headers: &HeaderMap) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use axum::http::Request;
-    use service_kit::Faults;
+    use http::Request;
+    use service_core::faults::Faults;
 
     const FAULTS_ON: bool = true;
     const FAULTS_OFF: bool = false;

@@ -1,9 +1,9 @@
 //! The names of the shop's HTTP headers, in lower case as in HTTP/2.
 
-pub use service_kit::breakpoints::BREAKPOINTS;
-pub use service_kit::faults::FAULT;
-pub use service_kit::instances::INSTANCE_INDEX;
-pub use service_kit::traces::TRACEPARENT;
+pub use service_core::breakpoints::BREAKPOINTS;
+pub use service_core::faults::FAULT;
+pub use service_core::headers::INSTANCE_INDEX;
+pub use service_core::trace_context::TRACEPARENT;
 
 /// Selects the protection against overselling: `Lock-Strategy: raft`.
 pub const LOCK_STRATEGY: &str = "lock-strategy";

@@ -5,12 +5,11 @@
 //! A value that could be read as two keys is rejected, because a wrong guess could turn one purchase into
 //! two.
 
-use axum::{
-    extract::FromRequestParts,
-    http::{HeaderMap, request::Parts},
-};
+use axum_core::extract::FromRequestParts;
+use http::HeaderMap;
+use http::request::Parts;
 
-use service_kit::Problem;
+use service_core::problem::Problem;
 use sha2::{Digest as _, Sha256};
 
 use crate::header::IDEMPOTENCY_KEY;
@@ -99,7 +98,7 @@ impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use axum::http::HeaderValue;
+    use http::HeaderValue;
 
     /// Parses one header line for each value. Returns the key, or the error's slug.
     fn parse_headers(values: &[&[u8]]) -> Result<String, String> {

@@ -58,7 +58,6 @@ pub use idempotency::IdempotencyKey;
 pub use money::{Currency, Money};
 pub use plural::plural;
 pub use problem_kind::ProblemKind;
-pub use service_kit::{Effect, FaultSpec};
 pub use shop_url::shop_url;
 pub use strategy::{Card, ChargeStrategy, PaymentKey, Strategy};
 

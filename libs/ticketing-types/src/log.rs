@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use service_kit::log_at;
-use service_kit::telemetry::{Flood, LogRules, Omitted, Quota};
+use service_core::log_at;
+use service_core::log_rules::{Flood, LogRules, Omitted, Quota};
 use tracing::Level;
 
 /// The target of [`log_purchase!`](crate::log_purchase).

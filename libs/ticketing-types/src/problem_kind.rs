@@ -4,8 +4,8 @@
 //! store a slug that this one does not know. So records keep the text, and [`ProblemKind::from_slug`] can
 //! return `None`. `services/boxoffice/src/domain/problems.md` explains each kind.
 
-use axum::http::StatusCode;
-use service_kit::Problem;
+use http::StatusCode;
+use service_core::problem::Problem;
 
 /// Defines the enum from a table with the HTTP status and the slug of each variant.
 macro_rules! problem_kinds {

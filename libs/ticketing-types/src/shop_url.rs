@@ -1,6 +1,6 @@
 //! Parses the shop's address as people copy it from a browser.
 
-use service_kit::input::browser_url;
+use kit_text::input::browser_url;
 use url::Url;
 
 /// Parses the shop's base URL like [`browser_url`], and also removes the path of one of the shop's pages. Any

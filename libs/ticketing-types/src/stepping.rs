@@ -1,6 +1,6 @@
 //! Types for running a purchase step by step, as in a debugger.
 //!
-//! To demonstrate a race condition, two real purchases pause at [breakpoints](service_kit::breakpoints) in
+//! To demonstrate a race condition, two real purchases pause at [breakpoints](service_core::breakpoints) in
 //! and after a critical section. At each one, a purchase gives a [`Report`] of the [`Step`] that it has just
 //! finished. [`Row`] is the database row that the two compete for. Every `token` here is a fencing token.
 

@@ -9,9 +9,9 @@ use std::{env, fmt};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error};
-use service_kit::input::{browser_url, without_password};
+use kit_text::input::{browser_url, without_password};
+use kit_text::shell_word;
 use service_kit::profile;
-use service_kit::shell_word;
 
 /// The flags that choose the shop.
 const SHOP_FLAGS: [&str; 8] = [

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use clap::builder::{ArgPredicate, TypedValueParser as _};
 use clap::{CommandFactory as _, Parser};
+use service_core::fault_syntax::{Effect, FaultSpec};
 use service_kit::args::ms;
-use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 use super::command_as_typed::{CommandLine, Typed};
 use super::flag_or_default::Given;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use goose::test_plan::TestPlan;
-use service_kit::input;
+use kit_text::input;
 use ticketing_types::{Invalid, Strategy};
 
 use crate::experiment::Experiment;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use service_kit::PresenterArgs;
+use service_kit::args::PresenterArgs;
 use service_kit::args::ms;
 
 /// The shop under test.

@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use buyers::{Account, PurchaseResponse, RoundReport};
+use kit_text::shell_word;
 use service_kit::response_body::TooLarge;
-use service_kit::shell_word;
 use ticketing_types::{ProblemKind, plural};
 
 use super::suggested_command::SuggestedCommand;

@@ -1,7 +1,7 @@
 //! Explains the table of `loadtest sale --strategies`. It claims a difference only if the rounds show one.
 
 use buyers::{SideReport, Verdict};
-use service_kit::Machine;
+use service_kit::machine::Machine;
 use ticketing_types::plural;
 
 use super::caveats::{Caveats, list};

@@ -5,7 +5,7 @@
 
 use buyers::SideReport;
 use serde::Serialize;
-use service_kit::Machine;
+use service_kit::machine::Machine;
 
 use super::conditions::Conditions;
 use super::experiment_report::ExperimentReport;

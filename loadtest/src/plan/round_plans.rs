@@ -8,8 +8,9 @@
 //! `leader-fails` is not a comparison: its sides are two separate tests, each with its own election.
 
 use buyers::{Plan, RunId, StormPlan, failover};
+use service_core::fault_syntax::{Effect, FaultSpec};
 use ticketing_types::plural;
-use ticketing_types::{Card, ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
+use ticketing_types::{Card, ChargeStrategy, PaymentKey, Strategy};
 
 use crate::cli::CompareArgs;
 use crate::experiment::{Experiment, KEYS_WITH_UNIQUE, Method, Subject};

@@ -146,7 +146,7 @@ fn client_builder(args: &RaceArgs) -> reqwest::ClientBuilder {
     let builder = if args.insecure {
         reqwest::Client::builder().no_proxy().tls_danger_accept_invalid_certs(true)
     } else {
-        service_kit::http_client_builder()
+        service_kit::client::http_client_builder()
     };
     // A redirect may lead to another host, or to a login page whose 200 would look like a success.
     let builder = builder.redirect(reqwest::redirect::Policy::none());

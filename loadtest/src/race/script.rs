@@ -8,8 +8,9 @@ use std::path::Path;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use goose_k6::session::{Argument, Returned, StepScript, User};
 use kit_output::outln;
+use kit_text::file;
+use kit_text::file::MIB;
 use serde::de::DeserializeOwned;
-use service_kit::file::{self, MIB};
 
 use super::responses::{describe, one_line};
 use super::template::Template;

@@ -4,9 +4,10 @@
 
 use anyhow::{Context as _, ensure};
 use indexmap::IndexMap;
+use kit_text::file;
+use kit_text::file::KIB;
 use kit_text::input::{http_url, with_scheme};
 use regex::regex;
-use service_kit::file::{self, KIB};
 
 use super::responses::one_line;
 use crate::cli::{CURL, RaceArgs};

@@ -30,7 +30,7 @@ impl Costs {
             let columns =
                 |cells: [String; 7]| cells.into_iter().enumerate().filter(keep).map(|(_, cell)| cell);
             let headers = self.headers().map(|header| two_lines(&header));
-            let mut table = service_kit::table_of_numbers(columns(headers), 1 + usize::from(has_summaries));
+            let mut table = kit_text::table_of_numbers(columns(headers), 1 + usize::from(has_summaries));
             table.add_rows(self.strategies.iter().map(|cost| columns(self.cells(cost))));
             table.trim_fmt() + "\n"
         };

@@ -17,8 +17,9 @@ use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use kit_output::{Stream, errln};
+use kit_text::file;
+use kit_text::file::MIB;
 use serde_json::{Value, json};
-use service_kit::file::{self, MIB};
 
 use crate::explain::conclusion::Conclusion;
 

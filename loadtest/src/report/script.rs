@@ -73,7 +73,7 @@ pub(crate) fn rows<'a>(runs: &'a [ScriptRun], conclusion: &'a Conclusion) -> Vec
 pub(crate) fn table(runs: &[Row<'_>], args: &CompareArgs) -> String {
     let headers = ["verdict", "strategy", "seats", "sold", "oversold", "extra charges", "thresholds"];
     let text_columns = 2;
-    let mut table = service_kit::table_of_numbers(headers, text_columns);
+    let mut table = kit_text::table_of_numbers(headers, text_columns);
     let mut notes = String::new();
     for run in runs {
         let mut row = vec![run.verdict.name().to_owned(), run.strategy.to_string()];

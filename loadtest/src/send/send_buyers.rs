@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use buyers::{Burst, Order, Phase, Plan, Progress, Shop, failover};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
-use service_kit::input::without_password;
+use kit_text::input::without_password;
 use tokio::sync::Barrier;
 
 use super::output_filter::OutputFilter;

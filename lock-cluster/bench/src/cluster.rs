@@ -50,7 +50,7 @@ impl Cluster {
         dir: &Path,
         round_trip: Option<Duration>,
     ) -> anyhow::Result<Self> {
-        let mut client_ports = service_kit::free_ports(2 * MEMBERS)?;
+        let mut client_ports = kit_host::free_ports(2 * MEMBERS)?;
         let peer_ports = client_ports.split_off(MEMBERS);
         let mut advertised_ports = peer_ports.clone();
         if let Some(round_trip) = round_trip {
@@ -68,7 +68,7 @@ impl Cluster {
             peer_ports,
             advertised_ports,
             servers: Vec::new(),
-            http: service_kit::http_client_builder().build()?,
+            http: service_kit::client::http_client_builder().build()?,
         };
 
         let started_at = Instant::now();

@@ -23,7 +23,7 @@ pub(crate) fn table(names: &[&str], workloads: &[Workload], samples: &[Vec<Vec<S
         "\nratio (lowest to highest)",
     ];
     let text_columns = 1;
-    let mut table = service_kit::table_of_numbers(header, text_columns);
+    let mut table = kit_text::table_of_numbers(header, text_columns);
 
     for (workload, clusters) in workloads.iter().zip(samples) {
         let mut row = vec![workload.to_string()];

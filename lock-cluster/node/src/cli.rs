@@ -9,8 +9,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, anyhow};
 use clap::Args;
-use service_kit::Hosts;
-use service_kit::address::url_host_and_port;
+use kit_text::address::url_host_and_port;
+use service_kit::hosts::Hosts;
 
 use crate::config::{Member, NodeConfig, NodeSetup, Secret};
 use crate::reachability::{self, Port};

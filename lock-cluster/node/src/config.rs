@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-use service_kit::Hosts;
-pub use service_kit::Secret;
-use service_kit::address::{host_and_port, url_host_and_port};
+pub use kit_text::Secret;
+use kit_text::address::{host_and_port, url_host_and_port};
+use service_kit::hosts::Hosts;
 
 use crate::timing::Timing;
 

@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use service_kit::{Effect, Faults};
+use service_core::fault_syntax::Effect;
+use service_core::faults::Faults;
 
 use crate::config::Member;
 
@@ -112,7 +113,7 @@ impl NodeFaults {
     fn trigger(&self, point: &'static str) -> Option<Effect> {
         let effect = self.switches.check(point)?;
         if effect == Effect::Exit {
-            service_kit::faults::kill_this_process();
+            service_core::faults::kill_this_process();
         }
         Some(effect)
     }

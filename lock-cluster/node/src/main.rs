@@ -20,7 +20,8 @@ use kit_output::{Help, Output, Summary, announce};
 use lock_node::Node;
 use lock_node::cli::NodeArgs;
 use service_kit::args::only_own_variables;
-use service_kit::{TelemetryArgs, limits, shutdown, telemetry, traces};
+use service_kit::telemetry::TelemetryArgs;
+use service_kit::{limits, shutdown, telemetry, traces};
 
 /// The system allocator would be a busy leader's largest CPU cost outside the kernel.
 #[global_allocator]
@@ -159,7 +160,7 @@ fn unprefixed_env_vars<'a>(command: &'a clap::Command, matches: &clap::ArgMatche
 
 /// Runs the member until a signal arrives or the member fails.
 async fn run(args: Args, unprefixed_vars: &[&str]) -> anyhow::Result<()> {
-    telemetry::init(&args.telemetry, telemetry::DEFAULT_FILTER, telemetry::LogRules::default());
+    telemetry::init(&args.telemetry, telemetry::DEFAULT_FILTER, service_core::log_rules::LogRules::default());
     if !unprefixed_vars.is_empty() {
         tracing::info!("using these environment variables: {}", unprefixed_vars.join(", "));
     }

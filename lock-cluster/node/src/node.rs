@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering;
 use anyhow::Context as _;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join4};
-use service_kit::Running;
+use service_kit::server::Running;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -189,7 +189,7 @@ impl Node {
         let tokens = http::Tokens { client: config.client_token, admin: config.admin_token };
         let api = http::Api::new(service.clone(), tokens, host.map(Arc::from), closing.clone());
         let router = http::router(api.clone(), faults.switches().clone(), disk_monitor);
-        let client_server = service_kit::serve(client_listener, router, hosts, closing.clone());
+        let client_server = service_kit::server::serve(client_listener, router, hosts, closing.clone());
         tracing::info!(node.id = config.id, client_url, "member of the lock cluster started");
         Ok(Self {
             hosts_all_members,

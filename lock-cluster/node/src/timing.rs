@@ -97,7 +97,7 @@ impl FromStr for Timing {
         if text.is_empty() {
             return Ok(Self::default());
         }
-        let max_round_trip = service_kit::input::duration(text).map_err(anyhow::Error::msg)?;
+        let max_round_trip = kit_text::input::duration(text).map_err(anyhow::Error::msg)?;
         Self::new(max_round_trip)
     }
 }

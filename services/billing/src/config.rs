@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use guard::ChargeArgs;
-use service_kit::ServiceArgs;
+use service_kit::args::ServiceArgs;
 use service_kit::args::ms;
 use ticketing_types::{Strategy, default};
 

@@ -30,8 +30,12 @@ use std::time::Duration;
 
 use database_ids::{Partners, Service};
 use guard::{Guards, fence};
+use service_core::faults::Faults;
 use service_db::Db;
-use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks};
+use service_kit::peer::Peer;
+use service_kit::server::{Running, Starting};
+use service_kit::service::HttpService;
+use service_kit::tasks::Tasks;
 use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
@@ -66,10 +70,10 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
     } = config;
 
     // Connect to the dependencies.
-    let listener = service_kit::bind(service.listen)?;
+    let listener = service_kit::server::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let partners = Partners::open(Service::Billing, &db, &service).await?;
-    let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TIMEOUT)?
+    let gateway = Peer::new(&service_kit::client::http_client(), "gateway", &gateway_urls, SHORT_TIMEOUT)?
         .only_to("gateway")
         .checked_with(partners.clone());
     gateway.instances().log_as(&service.instance);
@@ -109,7 +113,7 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
         guards.close().await;
         db.close().await;
     };
-    Ok(service_kit::serve(listener, router, service.hosts, shutdown)
+    Ok(service_kit::server::serve(listener, router, service.hosts, shutdown)
         .also(partner_watch)
         .also(reconciler)
         .finally(cleanup))

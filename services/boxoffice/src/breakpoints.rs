@@ -8,9 +8,10 @@ use axum::http::{HeaderMap, HeaderValue, Method, header};
 use axum::response::IntoResponse as _;
 use buyers::{Order, PurchaseResponse, Services};
 use futures::future::join_all;
-use service_kit::breakpoints::BreakpointSettings;
+use service_core::breakpoints::BreakpointSettings;
+use service_core::problem::Problem;
 use service_kit::instances::Status;
-use service_kit::{Outgoing, Problem};
+use service_kit::outgoing::Outgoing;
 use ticketing_types::ProblemKind;
 use ticketing_types::stepping::{Report, Step};
 

@@ -6,8 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
+use kit_text::Secret;
 use service_kit::args::ms;
-use service_kit::{Hosts, LockArgs, PresenterArgs, Secret};
+use service_kit::args::{LockArgs, PresenterArgs};
+use service_kit::hosts::Hosts;
 use ticketing_types::default;
 
 use crate::PublicUrl;

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use buyers::topology::{Health, InstanceView, Topology};
 use buyers::{Plan, RoundReport};
+use kit_text::input::without_password;
 use parking_lot::Mutex;
-use service_kit::faults::{Percent, Rule};
-use service_kit::input::without_password;
+use service_core::faults::{Percent, Rule};
 use ticketing_types::audit::Verdict;
 use ticketing_types::id::shorten_uuids;
 use ticketing_types::log::BOX_OFFICE;

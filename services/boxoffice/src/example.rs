@@ -13,7 +13,10 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use serde_json::{Value, json};
-use service_kit::{Outgoing, Problem, extract, http_client, response_body};
+use service_core::problem::Problem;
+use service_kit::client::http_client;
+use service_kit::outgoing::Outgoing;
+use service_kit::{extract, response_body};
 use ticketing_types::Cart;
 use ticketing_types::inventory::EventList;
 

@@ -53,7 +53,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use anyhow::Context as _;
 use axum::Router;
-use service_kit::{HttpService, Running, Starting};
+use service_kit::server::{Running, Starting};
+use service_kit::service::HttpService;
 use tokio_util::sync::CancellationToken;
 
 use crate::counts::Counts;
@@ -73,7 +74,7 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     check_access(&config)?;
     let page_files = PageFiles::new(config.page.page_dir.as_deref())?;
-    let listener = service_kit::bind(config.listen)?;
+    let listener = service_kit::server::bind(config.listen)?;
     let addr = listener.local_addr().context("a listening socket has an address")?;
 
     // The stage's simulated buyers call this box office like any other client, with the presenter's token.
@@ -90,7 +91,8 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
     let prober = tokio::spawn(workers::prober::run(state.clone(), config.probe_every));
     let overload_logger =
         tokio::spawn(async move { state.shedder.log_rejections(&config.instance, &state.shutdown).await });
-    let server = service_kit::serve(listener, router, hosts, shutdown).also(prober).also(overload_logger);
+    let server =
+        service_kit::server::serve(listener, router, hosts, shutdown).also(prober).also(overload_logger);
     Ok(stage.start_workers(server))
 }
 

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use chrono::Utc;
 use serde::de::DeserializeOwned;
+use service_core::problem::Problem;
+use service_kit::peer::Peer;
 use service_kit::peer::{Call, CallError};
-use service_kit::{Peer, Problem};
 use ticketing_types::audit::{AuditReport, ShopReport, Verdict};
 use ticketing_types::billing::{BillingRecords, PaymentIds};
 use ticketing_types::checkout::CheckoutRecords;

@@ -8,8 +8,9 @@ use std::time::Instant;
 use buyers::topology::Topology;
 use database_ids::Mismatch;
 use lock_api::Lock;
+use service_kit::bearer;
+use service_kit::client::http_client;
 use service_kit::instances::is_dns_url;
-use service_kit::{bearer, http_client};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 

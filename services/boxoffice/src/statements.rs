@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use service_kit::Problem;
+use service_core::problem::Problem;
 use service_kit::peer::CallError;
 use ticketing_types::checkout::CheckoutRecords;
 use ticketing_types::id::shorten_uuids;

@@ -24,11 +24,13 @@ use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use buyers::topology::ServiceView;
+use kit_text::file::MIB;
 use parking_lot::Mutex;
 use reqwest::Url;
-use service_kit::file::MIB;
+use service_core::problem::Problem;
 use service_kit::instances::{chosen_index, is_dns_url};
-use service_kit::{NoResponse, Outgoing, Peer, Problem};
+use service_kit::outgoing::{NoResponse, Outgoing};
+use service_kit::peer::Peer;
 use ticketing_types::checkout::STOPPING_FIELD;
 
 pub(crate) use self::backend::Backend;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use service_kit::ServiceArgs;
+use service_kit::args::ServiceArgs;
 use service_kit::args::ms;
 
 /// Settings of the card gateway.

@@ -18,8 +18,11 @@ mod store;
 use std::time::Duration;
 
 use database_ids::{Partners, Service};
+use service_core::faults::Faults;
 use service_db::Db;
-use service_kit::{Faults, HttpService, Running, Starting, Tasks};
+use service_kit::server::{Running, Starting};
+use service_kit::service::HttpService;
+use service_kit::tasks::Tasks;
 use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
@@ -41,7 +44,7 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 
 async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let Config { service, late } = config;
-    let listener = service_kit::bind(service.listen)?;
+    let listener = service_kit::server::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let partners = Partners::open(Service::Gateway, &db, &service).await?;
 
@@ -57,7 +60,7 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
     let router = partners.protect(http).router(http::routes().with_state(state).split_for_parts());
 
     let partner_watch = tokio::spawn(partners.watch(Vec::new(), shutdown.clone()).await);
-    let running = service_kit::serve(listener, router, service.hosts, shutdown).also(partner_watch);
+    let running = service_kit::server::serve(listener, router, service.hosts, shutdown).also(partner_watch);
     Ok(running.finally(async move {
         tasks.drain(SHUTDOWN_GRACE).await;
         db.close().await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::builder::{RangedU64ValueParser, TypedValueParser as _};
 use guard::ChargeArgs;
-use service_kit::ServiceArgs;
+use service_kit::args::ServiceArgs;
 use service_kit::args::ms;
 use ticketing_types::{HoldTtlMs, Strategy, default};
 

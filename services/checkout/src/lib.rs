@@ -38,9 +38,14 @@ use std::time::Duration;
 use axum::Router;
 use database_ids::{Partners, Service};
 use guard::{Guards, fence};
+use service_core::faults::Faults;
 use service_db::Db;
+use service_kit::client::http_client;
+use service_kit::peer::Peer;
 use service_kit::server::DRAIN;
-use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks, http_client, repeat};
+use service_kit::server::{Running, Starting};
+use service_kit::service::HttpService;
+use service_kit::tasks::{Tasks, repeat};
 use ticketing_types::Strategy;
 use ticketing_types::inventory::StrategyList;
 use ticketing_types::strategy::Server;
@@ -109,7 +114,7 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 }
 
 async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
-    let listener = service_kit::bind(config.service.listen)?;
+    let listener = service_kit::server::bind(config.service.listen)?;
     let mut checkout = assemble(&config, &shutdown).await?;
     let partners = Partners::open(Service::Checkout, &checkout.store.db, &config.service).await?;
     for peer in [&mut checkout.inventory, &mut checkout.billing] {
@@ -131,7 +136,7 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
     let recovery = Recovery::new(checkout.clone(), config.recovery_every, config.recovery_parallel.into());
     let drain = drain_at_shutdown(checkout.tasks.clone(), shutdown.clone());
 
-    Ok(service_kit::serve(listener, router, config.service.hosts, shutdown)
+    Ok(service_kit::server::serve(listener, router, config.service.hosts, shutdown)
         .also(tokio::spawn(partner_watch))
         .also(tokio::spawn(lease_renewal))
         .also(tokio::spawn(writer_keep_alive))

@@ -6,8 +6,9 @@
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
+use service_core::problem::Problem;
 use service_kit::peer::Call;
-use service_kit::{CallError, Peer, Problem};
+use service_kit::peer::{CallError, Peer};
 use ticketing_types::billing::{
     AuthorizePayment, GATEWAY_REFUSED_FIELD, PaymentIds, PaymentView, RefundPayment, RefundView,
 };

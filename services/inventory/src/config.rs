@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use guard::GuardArgs;
-use service_kit::ServiceArgs;
+use service_kit::args::ServiceArgs;
 use service_kit::args::ms;
 use ticketing_types::{HoldTtlMs, default};
 

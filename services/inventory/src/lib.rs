@@ -24,8 +24,11 @@ use std::time::Duration;
 
 use database_ids::{Partners, Service};
 use guard::{Guards, ServerProbe, ShopRun};
-use service_kit::telemetry::CONTEXT;
-use service_kit::{Faults, HttpService, Running, Starting, Tasks, repeat};
+use service_core::faults::Faults;
+use service_core::log_rules::CONTEXT;
+use service_kit::server::{Running, Starting};
+use service_kit::service::HttpService;
+use service_kit::tasks::{Tasks, repeat};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
@@ -65,7 +68,7 @@ async fn start_instance(
     let Config { service, guard, hold_ttl, expiry_every } = config;
 
     // Connect to the dependencies.
-    let listener = service_kit::bind(service.listen)?;
+    let listener = service_kit::server::bind(service.listen)?;
     let store = Store::connect(&service.database_url).await?;
     let partners = Partners::open(Service::Inventory, &store.db, &service).await?;
     let token_floor = store.highest_token().await?;
@@ -107,6 +110,6 @@ async fn start_instance(
         store.db.close().await;
     };
     let partner_watch = tokio::spawn(partners.watch(Vec::new(), shutdown.clone()).await);
-    let server = service_kit::serve(listener, router, service.hosts, shutdown).also(partner_watch);
+    let server = service_kit::server::serve(listener, router, service.hosts, shutdown).also(partner_watch);
     Ok(server.also(tokio::spawn(expiry_worker.instrument(expiry_span))).finally(cleanup))
 }

@@ -3,12 +3,12 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use kit_output::announce;
+use kit_text::input::without_password;
 use last_ticket::lab::{LabArgs, WorkshopArgs};
 use last_ticket::{Resources, Shop, ShopConfig};
-use service_kit::TelemetryArgs;
 use service_kit::args::only_own_variables;
-use service_kit::input::without_password;
 use service_kit::shutdown::StopArgs;
+use service_kit::telemetry::TelemetryArgs;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 

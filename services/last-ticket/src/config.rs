@@ -8,9 +8,11 @@ use std::time::Duration;
 use boxoffice::PublicUrl;
 use clap::builder::{FalseyValueParser, PathBufValueParser};
 use guard::{ChargeArgs, GuardArgs, HandoffArgs, LockServerArgs};
+use kit_text::Secret;
 use lock_node::{Member, NodeConfig, Timing};
+use service_kit::args::{LockArgs, PresenterArgs, ServiceArgs};
 use service_kit::args::{OrDefault, defaults, ms};
-use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
+use service_kit::hosts::Hosts;
 use ticketing_types::{Strategy, default};
 
 /// The ports of all parts, on 127.0.0.1. [`Resources`](crate::Resources) replaces defaults that are taken.
@@ -258,7 +260,7 @@ impl ShopConfig {
     /// # Errors
     /// There are not enough free ports.
     pub fn on_free_ports(data_dir: &Path) -> anyhow::Result<Self> {
-        let ports = Ports::deal(service_kit::free_ports(Ports::COUNT)?);
+        let ports = Ports::deal(kit_host::free_ports(Ports::COUNT)?);
         Ok(Self { data_dir: data_dir.to_owned(), ports, ..defaults() })
     }
 

@@ -7,7 +7,7 @@
 use lock_node::cli::EmbeddedNodeArgs;
 use lock_node::{HostedNode, Member};
 use service_db::{Db, Migrations};
-use service_kit::{LockArgs, ServiceArgs};
+use service_kit::args::{LockArgs, ServiceArgs};
 use tokio_util::sync::CancellationToken;
 
 use crate::dedicated_thread::DedicatedThread;

@@ -35,7 +35,8 @@ use futures::future::{BoxFuture, join_all};
 use guard::ShopRun;
 use lock_node::{HostedNode, NodeConfig, NodeSetup};
 use service_db::Db;
-use service_kit::{Peer, Running, Starting};
+use service_kit::peer::Peer;
+use service_kit::server::{Running, Starting};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -250,8 +251,12 @@ impl Shop {
             .iter()
             .map(|(_, service)| format!("http://{}", boxoffice::reachable(service.addr)))
             .collect();
-        let all =
-            Peer::checked_by_caller(&service_kit::http_client(), "the shop", &urls, SERVICE_CHECK_TIMEOUT)?;
+        let all = Peer::checked_by_caller(
+            &service_kit::client::http_client(),
+            "the shop",
+            &urls,
+            SERVICE_CHECK_TIMEOUT,
+        )?;
         all.identify().await;
         Mismatch::find([&all]).map_or(Ok(()), |mismatch| Err(mismatch.into()))
     }
@@ -284,7 +289,7 @@ impl Shop {
 
     /// Asks each service directly whether it is ready, and fails with the first unready one's own reason.
     async fn check_services_ready(&self) -> anyhow::Result<()> {
-        let http = service_kit::http_client();
+        let http = service_kit::client::http_client();
         for (name, service) in &self.services {
             let url = format!("http://{}", service.addr);
             let result = service_kit::ready::check(&http, &url, DIAGNOSIS_TIMEOUT).await;
@@ -304,14 +309,14 @@ impl Shop {
 /// Waits until the service at `url` is ready, and waits longer if the machine is too busy.
 async fn wait_patiently(url: &str) -> anyhow::Result<()> {
     let Err(error) = service_kit::ready::wait(url, READY_TIMEOUT).await else { return Ok(()) };
-    let overload = service_kit::Machine::overload().ok_or(error)?;
+    let overload = service_kit::machine::Machine::overload().ok_or(error)?;
     tracing::warn!("{overload}; waiting up to {} s more", BUSY_READY_TIMEOUT.as_secs());
     service_kit::ready::wait(url, BUSY_READY_TIMEOUT).await
 }
 
 /// Extends the error of a wait that timed out, if the machine is too busy.
 fn mention_overload(error: anyhow::Error) -> anyhow::Error {
-    match service_kit::Machine::overload() {
+    match service_kit::machine::Machine::overload() {
         Some(overload) => anyhow::anyhow!("{error:#}\n{overload}"),
         None => error,
     }

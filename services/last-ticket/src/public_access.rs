@@ -9,8 +9,8 @@ use std::time::Duration;
 use anyhow::ensure;
 use boxoffice::PublicUrl;
 use kit_output::announce;
+use kit_text::Secret;
 use last_ticket::ShopConfig;
-use service_kit::Secret;
 
 /// How often the shop checks whether its machine has joined another network.
 const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(2);

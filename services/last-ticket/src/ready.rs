@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use service_kit::Attempts;
+use service_core::retries::Attempts;
 
 use crate::ShopConfig;
 

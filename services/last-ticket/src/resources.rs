@@ -9,8 +9,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail};
+use kit_host::free_ports;
+use kit_host::reserved_port::ReservedPort;
 use service_kit::server::cannot_listen;
-use service_kit::{ReservedPort, free_ports};
 
 use crate::ShopConfig;
 
@@ -100,7 +101,7 @@ struct FolderLock(File);
 impl FolderLock {
     fn take(dir: &Path) -> anyhow::Result<Self> {
         let path = dir.display();
-        service_kit::file::create_private_dir(dir)
+        kit_text::file::create_private_dir(dir)
             .with_context(|| format!("cannot create the data folder {path}"))?;
         let file = File::create(dir.join(LOCK_FILE))
             .with_context(|| format!("cannot write to the data folder {path}"))?;

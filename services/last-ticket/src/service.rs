@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use clap::builder::{ArgPredicate, NonEmptyStringValueParser};
 use kit_output::announce;
+use kit_text::input;
 use last_ticket::EmbeddedMember;
 use lock_node::cli::EmbeddedNodeArgs;
 use service_db::{Db, Migrations};
+use service_kit::args::{LockArgs, ServiceArgs};
 use service_kit::args::{OrDefault, ms};
-use service_kit::{LockArgs, Running, ServiceArgs, input};
+use service_kit::server::Running;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 

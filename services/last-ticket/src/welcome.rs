@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use kit_output::announce;
+use kit_text::input::without_password;
 use last_ticket::{Resources, ShopConfig};
-use service_kit::input::without_password;
 
 use crate::public_access::PublicAccess;
 use crate::variables::Variables;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use buyers::{Shop, ShopError};
 use exercises::Lang;
+use kit_text::input;
 use reqwest::Method;
 use serde_json::{Value, json};
-use service_kit::input;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 

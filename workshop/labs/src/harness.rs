@@ -8,12 +8,14 @@ use anyhow::{Context as _, ensure};
 use buyers::shop::FaultOwner;
 use buyers::{Order, Plan, PurchaseResponse, RoundReport, RunId, Shop, Tether};
 use exercises::Lang;
+use kit_text::Secret;
 use reqwest::Method;
 use serde_json::{Value, json};
-use service_kit::{Secret, ready};
+use service_core::fault_syntax::FaultSpec;
+use service_kit::ready;
 use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
-use ticketing_types::{ChargeStrategy, EventId, FaultSpec, Strategy};
+use ticketing_types::{ChargeStrategy, EventId, Strategy};
 
 use crate::display::Display;
 use crate::pager::{CLOSING_ROWS, Pager};

@@ -59,7 +59,9 @@ use anyhow::Context as _;
 use clap::builder::FalseyValueParser;
 use exercises::{Lang, plan, tr};
 use kit_output::{errln, out, outln};
-use service_kit::{PresenterArgs, Secret, shutdown};
+use kit_text::Secret;
+use service_kit::args::PresenterArgs;
+use service_kit::shutdown;
 
 use guess::Effect;
 use isolation::DatabaseArgs;

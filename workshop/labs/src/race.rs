@@ -7,7 +7,8 @@ use buyers::stats::median;
 use buyers::{Plan, RoundReport, Verdict};
 use exercises::{layout, tr};
 use futures::future::join_all;
-use service_kit::{CallError, Peer, http_client};
+use service_kit::client::http_client;
+use service_kit::peer::{CallError, Peer};
 use ticketing_types::inventory::{HoldView, PlaceHold};
 use ticketing_types::{CallContext, Strategy};
 

@@ -7,9 +7,9 @@ use std::path::Path;
 use anyhow::{Context as _, bail, ensure};
 use buyers::{Shop, ShopError};
 use exercises::{Lang, tr};
+use kit_text::{Secret, input};
 use reqwest::Method;
 use reqwest::header::AUTHORIZATION;
-use service_kit::{Secret, input};
 
 use crate::LabArgs;
 use crate::words::{NO_FAULTS, NO_SHOP};

@@ -7,7 +7,7 @@ pub(crate) use exercises::layout::paragraph;
 
 /// Formats a table whose first row is the header.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
-    let mut table = service_kit::table(rows[0].clone());
+    let mut table = kit_text::table(rows[0].clone());
     indent(layout::table(table.add_rows(&rows[1..])))
 }
 

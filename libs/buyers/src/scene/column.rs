@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
-use service_kit::breakpoints::BreakpointSettings;
+use service_core::breakpoints::BreakpointSettings;
 use ticketing_types::stepping::{BREAKPOINTS, Report, Step};
 use utoipa::ToSchema;
 

@@ -17,7 +17,7 @@ use std::time::Instant;
 use chrono::{DateTime, Utc};
 use lock_api::Lock;
 use serde::{Deserialize, Serialize};
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::audit::Statement;
 use ticketing_types::stepping::Row;
 use ticketing_types::{EventId, ProblemKind};

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use service_kit::breakpoints::BreakpointSettings;
+use service_core::breakpoints::BreakpointSettings;
 use ticketing_types::Buyer;
 
 use super::column::{self, KeepAlive};

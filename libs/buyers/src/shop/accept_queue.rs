@@ -53,7 +53,7 @@ impl AcceptQueue {
     pub(super) fn new(base: &str, backlog_len: usize) -> reqwest::Result<Arc<Self>> {
         let group_len = (backlog_len.saturating_sub(RESERVED_SLOTS) / GROUPS).max(1);
         // Plain HTTP needs no CA certificates, which are slow to load.
-        let http = service_kit::http_client_builder()
+        let http = service_kit::client::http_client_builder()
             .tls_certs_only([])
             .pool_max_idle_per_host(0)
             .redirect(reqwest::redirect::Policy::none())

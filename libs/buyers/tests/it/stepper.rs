@@ -8,7 +8,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::routing::put;
 use buyers::{Shop, ShopError, Stepper};
-use service_kit::breakpoints::BreakpointSettings;
+use service_core::breakpoints::BreakpointSettings;
 use ticketing_types::stepping::Step;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};

@@ -9,8 +9,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use lock_client::ClientConfig;
 use service_db::Db;
-use service_kit::Metrics;
 use service_kit::args::defaults;
+use service_kit::metrics::Metrics;
 
 use super::Guards;
 use crate::ShopRun;

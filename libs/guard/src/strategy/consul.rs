@@ -20,11 +20,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use kit_text::{Secret, input};
 use parking_lot::Mutex;
 use reqwest::{Method, Response, StatusCode, header::AUTHORIZATION};
 use serde_json::{Value, json};
-use service_kit::peer::{causes, shared_tls_client_builder};
-use service_kit::{Secret, bearer, input, response_body};
+use service_kit::client::{causes, shared_tls_client_builder};
+use service_kit::{bearer, response_body};
 use ticketing_types::Strategy;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;

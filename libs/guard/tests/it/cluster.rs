@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use guard::{ClientConfig, GuardError, Guards, WriteRule, fence};
+use kit_text::Secret;
 use service_db::Db;
-use service_kit::{Metrics, Secret};
+use service_kit::metrics::Metrics;
 use testkit::{DEADLINE, LockCluster, eventually};
 use ticketing_types::{ChargeStrategy, Strategy};
 

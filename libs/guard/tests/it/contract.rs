@@ -10,7 +10,7 @@ use std::time::Duration;
 use guard::{ClientConfig, Entry, GuardError, Guards, LockServerArgs};
 use serde_json::Value;
 use service_db::{Db, Tx, with_tx};
-use service_kit::Metrics;
+use service_kit::metrics::Metrics;
 use testkit::{DEADLINE, LockCluster, LockServer, TestDb, cut_after};
 use ticketing_types::Strategy;
 use ticketing_types::strategy::{Lock, Server as ServerKind};

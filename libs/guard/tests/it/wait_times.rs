@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use guard::{ClientConfig, Guards};
-use service_kit::Metrics;
+use service_kit::metrics::Metrics;
 use ticketing_types::Strategy;
 
 #[tokio::test]

@@ -6,8 +6,8 @@
 use std::{collections::BTreeMap, env, net::IpAddr, path::Path, time::Duration};
 
 use anyhow::{Context as _, bail, ensure};
+use kit_text::input::without_password;
 use kit_text::postgres_url;
-use service_kit::input::without_password;
 use sqlx::ConnectOptions as _;
 use sqlx_postgres::PgConnectOptions;
 use tracing::subscriber::{NoSubscriber, with_default};

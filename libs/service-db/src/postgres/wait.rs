@@ -10,7 +10,7 @@
 use std::{io::ErrorKind, time::Duration};
 
 use anyhow::Context as _;
-use service_kit::input::without_password;
+use kit_text::input::without_password;
 use sqlx::Connection as _;
 use tokio::time::{Instant, sleep};
 

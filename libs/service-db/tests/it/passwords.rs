@@ -1,9 +1,9 @@
 //! Tests that no message leaks any part of a password, however the URL is written.
 
+use kit_text::input::without_password;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use service_db::{Db, per_service_url};
-use service_kit::input::without_password;
 
 use crate::support::{MIGRATIONS, connect, open_error};
 

@@ -153,7 +153,7 @@ async fn start_server() -> Option<TestDb> {
 
 /// Returns the description of psql's session, or its error.
 async fn psql_session(url: &str) -> Result<String, String> {
-    let mut psql = testkit::command(service_kit::installed_postgres().unwrap().join("psql"));
+    let mut psql = testkit::command(kit_host::installed_postgres().unwrap().join("psql"));
     // `-XAtw`: no psqlrc, unaligned output, no header, and no password prompt.
     let output = psql
         .args(["-XAtw", "-c", DESCRIBE_SESSION, url])

@@ -5,10 +5,10 @@ use std::fmt;
 use futures::future::BoxFuture;
 use http::HeaderMap;
 
-use crate::serving::problem::Problem;
+use service_core::problem::Problem;
 
-/// A service's own check of its callers ([`HttpService::checked_with`](crate::HttpService::checked_with)),
-/// and of the services that it calls ([`Peer::checked_with`](crate::Peer::checked_with)).
+/// A service's own check of its callers ([`crate::service::HttpService::checked_with`]),
+/// and of the services that it calls ([`crate::peer::Peer::checked_with`]).
 pub trait HeaderCheck: fmt::Debug + Send + Sync {
     /// Adds headers to each call and response, including those of `/healthz`.
     fn add_headers(&self, headers: &mut HeaderMap);

@@ -17,9 +17,10 @@ use tokio_util::{
 };
 use tower::ServiceExt as _;
 
-use crate::calling::http_client::causes;
-use crate::calling::response_body::{self, BodyError};
-use crate::starting::reserved_port;
+use crate::connecting::client::causes;
+use crate::connecting::response_body;
+use crate::connecting::response_body::BodyError;
+use kit_host::reserved_port;
 
 /// The services of this process, by base URL.
 static LOCAL_SERVICES: RwLock<BTreeMap<String, LocalService>> = RwLock::new(BTreeMap::new());

@@ -24,12 +24,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::calling::header_check::HeaderCheck;
-pub use crate::calling::http_client::{causes, http_client, http_client_builder, shared_tls_client_builder};
 use crate::calling::instances::{Instances, chosen_index, is_dns_url};
 use crate::calling::outgoing::{NoResponse, Outgoing};
-use crate::calling::retries::Attempts;
 use crate::observing::traces;
-use crate::serving::problem::{Failure, Problem};
+use service_core::problem::{Failure, Problem};
+use service_core::retries::Attempts;
 
 /// The retry delay if the service did not specify one.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
@@ -191,7 +190,7 @@ impl Peer {
         Ok(Self { inner: Arc::new(inner), call_check: None })
     }
 
-    /// Sends work only to instances of the [`HttpService`](crate::HttpService) with this name. A URL that
+    /// Sends work only to instances of the [`crate::service::HttpService`] with this name. A URL that
     /// leads to another of our services is skipped, and reported in the log and at `/readyz`.
     #[must_use]
     pub fn only_to(self, service: &'static str) -> Self {

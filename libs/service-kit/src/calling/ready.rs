@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::anyhow;
 use backon::{ConstantBuilder, Retryable as _};
 
-use crate::{http_client, response_body};
+use crate::connecting::client::http_client;
+use crate::connecting::response_body;
 
 const POLLING: ConstantBuilder =
     ConstantBuilder::new().with_delay(Duration::from_millis(50)).without_max_times();
@@ -26,7 +27,7 @@ pub async fn check(http: &reqwest::Client, url: &str, timeout: Duration) -> Resu
         Ok(response) => {
             Err(response_body::text(response).await.map_or_else(|error| error.to_string(), failure_details))
         }
-        Err(error) => Err(crate::peer::causes(&error)),
+        Err(error) => Err(crate::connecting::client::causes(&error)),
     }
 }
 

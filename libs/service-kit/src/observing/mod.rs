@@ -2,7 +2,7 @@
 
 pub mod machine;
 pub mod metrics;
-pub(crate) mod overload;
+pub mod overload;
 pub mod profile;
 pub mod telemetry;
 pub mod traces;

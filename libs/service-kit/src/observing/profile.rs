@@ -31,7 +31,7 @@ pub async fn of_service(http: &reqwest::Client, url: &str) -> String {
 
 async fn get_healthz(http: &reqwest::Client, url: &str) -> anyhow::Result<HealthzBody> {
     let response = http.get(format!("{url}/healthz")).timeout(HEALTHZ_TIMEOUT).send().await?;
-    crate::response_body::json(response).await
+    crate::connecting::response_body::json(response).await
 }
 
 /// Returns the command that uses the profile of this program, such as `cargo build --release` for `build`.

@@ -6,7 +6,8 @@ use axum::response::{IntoResponse, Response};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-use crate::{Problem, Secret};
+use kit_text::Secret;
+use service_core::problem::Problem;
 
 /// Returns the `Authorization` header with this token. `Debug` does not print its value.
 ///

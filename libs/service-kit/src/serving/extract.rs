@@ -5,7 +5,7 @@
 //! A body over the limit is read to its end (up to 8 MiB) before it is rejected. Otherwise the client, which
 //! is still sending, would see a reset connection instead of the 413.
 
-use std::{fmt::Display, str::FromStr, time::Duration};
+use std::time::Duration;
 
 use axum::{
     body::{Body, Bytes},
@@ -19,11 +19,12 @@ use http_body_util::BodyExt as _;
 use serde::de::DeserializeOwned;
 use serde_path_to_error::Segment;
 
-use crate::serving::problem::Problem;
+use service_core::problem::Problem;
 
 /// Longest body, in bytes.
 pub(crate) const BODY_LEN_MAX: usize = 64 * 1024;
-/// Longest body of a route that takes a list, in bytes: see [`crate::HttpService::with_long_bodies`].
+/// Longest body of a route that takes a list, in bytes. See
+/// [`crate::service::HttpService::with_long_bodies`].
 pub const LIST_LEN_MAX: usize = 1024 * 1024;
 /// How much of an oversized body is read before it is rejected, in bytes.
 const DISCARD_LEN_MAX: usize = 8 * 1024 * 1024;
@@ -130,24 +131,6 @@ fn json_pointer(path: &serde_path_to_error::Path) -> String {
         };
     }
     pointer
-}
-
-/// Parses a header, if the request has it. More than one value is an error.
-pub fn parse_header<T: FromStr<Err: Display>>(headers: &HeaderMap, name: &str) -> Result<Option<T>, Problem> {
-    let mut values = headers.get_all(name).iter();
-    let Some(value) = values.next() else {
-        return Ok(None);
-    };
-    if values.next().is_some() {
-        return Err(Problem::invalid("", format!("the {name} header must be sent only once")));
-    }
-    let Ok(text) = value.to_str() else {
-        return Err(Problem::invalid("", format!("the {name} header must be visible ASCII")));
-    };
-    text.trim()
-        .parse()
-        .map(Some)
-        .map_err(|error| Problem::invalid("", format!("invalid {name} header: {error}")))
 }
 
 /// Whether the content type of a request is JSON.

@@ -14,7 +14,8 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 
-use crate::serving::problem::{self, Problem};
+use service_core::problem;
+use service_core::problem::Problem;
 
 /// Gives only an example URL, because a proxy may hide the scheme and the port that the browser uses.
 const PUBLIC_URL_ADVICE: &str = "If you use your own tunnel or proxy, restart the server with its URL, as \

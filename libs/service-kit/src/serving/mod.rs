@@ -1,12 +1,11 @@
-//! The server side of a service: listening, middleware, request parsing and error responses.
+//! The server side of a service: listening, middleware and request parsing.
 
 pub mod bearer;
-pub(crate) mod connection_slots;
+pub mod connection_slots;
 pub mod extract;
+pub(crate) mod fault_routes;
 pub mod hosts;
-pub(crate) mod identity;
-pub mod problem;
 pub(crate) mod readiness;
 pub mod server;
 pub mod service;
-pub(crate) mod tasks;
+pub mod tasks;

@@ -19,27 +19,18 @@ use axum::{
 };
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::{sync::oneshot, time::timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::{Peer, serving::problem::Problem, starting::shutdown};
+use crate::calling::peer::Peer;
+use crate::calling::readiness::{CHECK_TIMEOUT, STOPPING};
+use crate::starting::shutdown;
+use service_core::problem::Problem;
 
-/// How long one check may take; a slower dependency counts as not ready.
-pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The total time limit for a check that continues in the background.
 const BACKGROUND_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 const TIMED_OUT: &str = "the check timed out";
-/// The reason given by an instance that is shutting down. Callers match on this text.
-pub(crate) const STOPPING: &str = "it is stopping";
-
-/// The fields that callers read from a health response, besides its checks.
-#[derive(Debug, Default, Deserialize)]
-pub(crate) struct ReadinessDetails {
-    pub(crate) service: Option<String>,
-    pub(crate) cannot_reach: Option<String>,
-}
 
 /// The dependencies of a service.
 #[derive(Clone, Default)]

@@ -45,15 +45,16 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use crate::{
-    calling::outgoing::LocalRegistration,
-    serving::connection_slots::{Slot, Slots},
-    serving::hosts::{Hosts, rejection_response},
-    serving::identity::{self, LocalAddr},
-    serving::problem::{self, Problem},
-    starting::limits,
-    starting::reserved_port::{self, listen},
-};
+use crate::calling::identity;
+use crate::calling::identity::LocalAddr;
+use crate::calling::outgoing::LocalRegistration;
+use crate::serving::connection_slots::{Slot, Slots};
+use crate::serving::hosts::{Hosts, rejection_response};
+use crate::starting::limits;
+use kit_host::reserved_port;
+use kit_host::reserved_port::listen;
+use service_core::problem;
+use service_core::problem::Problem;
 
 /// How long requests in progress may continue after a shutdown has begun.
 pub const DRAIN: Duration = Duration::from_secs(4);
@@ -78,7 +79,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Copy)]
 pub struct Remote(pub SocketAddr);
 
-/// Listens on an address, or takes the socket of its [`ReservedPort`](crate::ReservedPort). An error names
+/// Listens on an address, or takes the socket of its [`reserved_port::ReservedPort`]. An error names
 /// the address.
 pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
     bind_for_flag(addr, "--listen")

@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::starting::args::{OrDefault, ms};
+use crate::args::{OrDefault, ms};
 
 /// The exit status after the second signal: 128 + SIGINT, as in a shell.
 const EXIT_INTERRUPTED: i32 = 130;

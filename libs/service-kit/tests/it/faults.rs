@@ -7,7 +7,8 @@ use std::sync::{
 
 use axum::{Router, routing::post};
 use serde_json::{Value, json};
-use service_kit::{Faults, Problem, RequestFault};
+use service_core::faults::{Faults, RequestFault};
+use service_core::problem::Problem;
 use testkit::http_client;
 
 use crate::support::{TestService, service, start_with};

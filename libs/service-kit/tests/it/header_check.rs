@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 
 use axum::{Json, Router, http::HeaderMap, routing::put};
 use futures::future::{BoxFuture, ready};
-use service_kit::{CallError, HeaderCheck, Peer, Problem};
+use service_core::problem::Problem;
+use service_kit::header_check::HeaderCheck;
+use service_kit::peer::{CallError, Peer};
 use testkit::DEADLINE;
 
 use crate::support::{client_without_timeout, service, start, start_with};

@@ -6,8 +6,12 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::routing::{get, put};
 use axum::{Json, Router};
+use service_core::problem::Problem;
+use service_kit::client::http_client;
+use service_kit::hosts::Hosts;
 use service_kit::instances::Status;
-use service_kit::{CallError, Hosts, HttpService, Peer, Problem, http_client};
+use service_kit::peer::{CallError, Peer};
+use service_kit::service::HttpService;
 use testkit::DEADLINE;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -69,8 +73,8 @@ async fn respond(index: usize, mut mode_rx: watch::Receiver<Mode>, uri: Uri) -> 
 
 /// Serves `router` until the test ends, and returns its URL.
 fn serve(router: Router) -> String {
-    let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let running = service_kit::serve(listener, router, Hosts::default(), CancellationToken::new());
+    let listener = service_kit::server::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let running = service_kit::server::serve(listener, router, Hosts::default(), CancellationToken::new());
     format!("http://{}", running.addr)
 }
 

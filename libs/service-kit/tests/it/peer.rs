@@ -14,7 +14,10 @@ use axum::{
     routing::{get, put},
 };
 use serde_json::{Value, json};
-use service_kit::{CallError, Peer, Problem, RequestFault, http_client};
+use service_core::faults::RequestFault;
+use service_core::problem::Problem;
+use service_kit::client::http_client;
+use service_kit::peer::{CallError, Peer};
 use testkit::DEADLINE;
 
 use crate::support::{client_without_timeout, local_and_network_urls, start, unreachable_url};

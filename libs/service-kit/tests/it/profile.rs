@@ -2,7 +2,8 @@
 
 use axum::{Json, Router, routing::get};
 use serde_json::json;
-use service_kit::{http_client, profile};
+use service_kit::client::http_client;
+use service_kit::profile;
 
 use crate::support::{service, start_with};
 

@@ -5,8 +5,12 @@ use std::net::{SocketAddr, TcpListener};
 
 use axum::Router;
 use axum::http::Method;
+use kit_host::reserved_port::ReservedPort;
+use service_kit::client::http_client;
+use service_kit::hosts::Hosts;
+use service_kit::outgoing::{NoResponse, Outgoing};
 use service_kit::server::cannot_listen;
-use service_kit::{Hosts, NoResponse, Outgoing, ReservedPort, bind, http_client, serve};
+use service_kit::server::{bind, serve};
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 

@@ -8,7 +8,7 @@ use axum::{
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::Value;
-use service_kit::{ApiJson, ApiPath, ApiQuery};
+use service_kit::extract::{ApiJson, ApiPath, ApiQuery};
 use testkit::http_client;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

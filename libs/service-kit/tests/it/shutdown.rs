@@ -3,7 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{Router, body::Body, routing::get};
-use service_kit::{NoResponse, Outgoing, bind, http_client, server::DRAIN};
+use service_kit::client::http_client;
+use service_kit::outgoing::{NoResponse, Outgoing};
+use service_kit::server::{DRAIN, bind};
 use testkit::DEADLINE;
 use tokio::{sync::Notify, time::Instant};
 

@@ -1,7 +1,10 @@
 //! Starts a test service on a free port.
 
 use axum::Router;
-use service_kit::{Faults, Hosts, HttpService, Running, bind, serve};
+use service_core::faults::Faults;
+use service_kit::hosts::Hosts;
+use service_kit::server::{Running, bind, serve};
+use service_kit::service::HttpService;
 use tokio_util::sync::CancellationToken;
 use utoipa::OpenApi;
 
@@ -45,7 +48,7 @@ pub(crate) fn start_with(routes: Router, service: HttpService) -> TestService {
 /// Returns a client without a timeout. The production client has a one-second connect timeout, which
 /// resolving `localhost` can exceed on a busy machine.
 pub(crate) fn client_without_timeout() -> reqwest::Client {
-    service_kit::http_client_builder().tls_certs_only([]).build().unwrap()
+    service_kit::client::http_client_builder().tls_certs_only([]).build().unwrap()
 }
 
 /// An address that refuses connections.

@@ -2,13 +2,13 @@
 //! order of two requests, however slow the machine is.
 //!
 //! A request waits at a *fault point*: a named fault injection hook, such as `inventory.critical-section`.
-//! This module is a client for [`service_kit::breakpoints`], so the services must have faults enabled.
+//! This module is a client for [`service_core::breakpoints`], so the services must have faults enabled.
 
 use std::time::Duration;
 
 use reqwest::{RequestBuilder, Response};
 use serde_json::Value;
-use service_kit::breakpoints::{BREAKPOINTS, BreakpointSettings};
+use service_core::breakpoints::{BREAKPOINTS, BreakpointSettings};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use service_kit::Problem;
+use service_core::problem::Problem;
 
 /// The status and slug of the errors that every service can return.
 const COMMON_PROBLEMS: [(u16, &str); 2] = [(400, "invalid-request"), (503, "outcome-unknown")];

@@ -51,7 +51,7 @@ pub async fn found_within<T>(timeout: Duration, mut check: impl AsyncFnMut() -> 
 /// # Panics
 /// On timeout.
 pub async fn wait_ready(timeout: Duration, base_url: &str) {
-    let http = service_kit::http_client();
+    let http = service_kit::client::http_client();
     let url = format!("{base_url}/readyz");
     eventually(timeout, &format!("{url} to return 200"), async || {
         let response = http.get(&url).timeout(Duration::from_secs(10)).send().await.ok()?;

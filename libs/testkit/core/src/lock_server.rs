@@ -142,7 +142,7 @@ impl LockServer {
     }
 
     async fn wait_until_ready(&self) {
-        let http = service_kit::http_client();
+        let http = service_kit::client::http_client();
         eventually(DEADLINE, &format!("{} to be ready", self.name), async || {
             let is_ready = match self.kind {
                 Kind::Redis => self.send_redis_command("PING").await? == "+PONG",

@@ -35,7 +35,7 @@ pub fn free_ports(count: usize) -> Vec<u16> {
     crate::allow_many_files();
     // The test is about to start servers, so machine stalls matter from now on.
     crate::stalls::start_watchdog();
-    service_kit::free_ports(count).expect("enough free ports")
+    kit_host::free_ports(count).expect("enough free ports")
 }
 
 impl Program {

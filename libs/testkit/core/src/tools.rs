@@ -103,7 +103,7 @@ impl Tool {
             .find(|file| file.is_file());
 
         let candidates = match self.program {
-            "postgres" => [service_kit::installed_postgres().map(|bin| bin.join("postgres")), None],
+            "postgres" => [kit_host::installed_postgres().map(|bin| bin.join("postgres")), None],
             // The `PATH` of an ordinary user lacks this folder on Debian.
             "pgbouncer" => [in_path, Some("/usr/sbin/pgbouncer".into())],
             // A Linux distribution's Python is optimised, and starts faster than one that a version manager

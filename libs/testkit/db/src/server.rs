@@ -319,7 +319,7 @@ pub(crate) fn configured_url() -> Option<String> {
 
 /// Returns the folder with the programs of the installed server.
 fn find_bin_dir() -> anyhow::Result<PathBuf> {
-    let bin_dir = service_kit::installed_postgres().context("PostgreSQL is not installed")?;
+    let bin_dir = kit_host::installed_postgres().context("PostgreSQL is not installed")?;
     for client in ["pg_basebackup", "psql"] {
         ensure!(bin_dir.join(client).is_file(), "{} has no {client}", bin_dir.display());
     }

@@ -14,7 +14,7 @@ use anyhow::Context as _;
 use buyers::Verdict;
 use buyers::judge::Part;
 use kit_output::errln;
-use service_kit::Machine;
+use service_kit::machine::Machine;
 
 use self::progress_meter::ProgressMeter;
 use self::rounds::Rounds;

@@ -31,7 +31,7 @@ use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
 use kit_output::errln;
-use service_kit::input::without_password;
+use kit_text::input::without_password;
 
 use self::live::LiveView;
 use self::state::SaleState;

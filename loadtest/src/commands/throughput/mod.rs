@@ -13,7 +13,8 @@ use std::path::Path;
 use buyers::Verdict;
 use buyers::stats::median;
 use kit_output::{errln, outln};
-use service_kit::{Machine, profile};
+use service_kit::machine::Machine;
+use service_kit::profile;
 use ticketing_types::Strategy;
 
 use self::measure::{Benchmark, Metric};
@@ -157,7 +158,7 @@ fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
         _ => vec!["", "", "median", "range"],
     };
     let text_columns = 2;
-    let mut table = service_kit::table_of_numbers(headers, text_columns);
+    let mut table = kit_text::table_of_numbers(headers, text_columns);
 
     let rows: BTreeSet<_> =
         contenders.iter().flat_map(|contender| contender.metrics.keys().copied()).collect();

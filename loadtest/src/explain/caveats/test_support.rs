@@ -121,8 +121,8 @@ pub(crate) fn add_retries(rng: &mut StdRng, round: &mut RoundReport, labels: &[&
 
 /// Wraps experiments in a comparison that ran on an undisturbed release build.
 pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
-    static MACHINE: std::sync::LazyLock<service_kit::Machine> =
-        std::sync::LazyLock::new(service_kit::Machine::describe);
+    static MACHINE: std::sync::LazyLock<service_kit::machine::Machine> =
+        std::sync::LazyLock::new(service_kit::machine::Machine::describe);
     Comparison {
         version: String::new(),
         machine: MACHINE.clone(),

@@ -5,8 +5,9 @@
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
+use kit_text::file;
+use kit_text::file::KIB;
 use serde::Deserialize;
-use service_kit::file::{self, KIB};
 use ticketing_types::{ChargeStrategy, Strategy};
 use toml::Value;
 

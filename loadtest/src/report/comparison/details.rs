@@ -4,7 +4,7 @@
 
 use buyers::stats::median;
 use buyers::{LockTimings, RoundReport, SideReport, Verdict};
-use service_kit::table_of_numbers;
+use kit_text::table_of_numbers;
 
 use super::cells::refused_writes;
 use crate::experiment::Experiment;

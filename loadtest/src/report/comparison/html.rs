@@ -82,7 +82,7 @@ mod tests {
     fn text_is_html_escaped() {
         let comparison = Comparison {
             version: "<script>".to_owned(),
-            machine: service_kit::Machine::describe(),
+            machine: service_kit::machine::Machine::describe(),
             settings: "<script>".to_owned(),
             conditions: Default::default(),
             experiments: Vec::new(),

@@ -3,7 +3,7 @@
 //! The experiment measures overselling at several arrival rates, without a lock (`none`) and with the lock
 //! and its write check (`raft`).
 
-use service_kit::table_of_numbers;
+use kit_text::table_of_numbers;
 use ticketing_types::plural;
 
 use crate::explain::caveats::list;

@@ -166,7 +166,7 @@ impl Shop {
             proxy_port: testkit::free_ports(1)[0],
             records: Mutex::default(),
             spec,
-            client: service_kit::http_client_builder()
+            client: service_kit::client::http_client_builder()
                 .redirect(Policy::limited(1))
                 .pool_max_idle_per_host(0)
                 .build()

@@ -42,7 +42,7 @@ async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessio
 
     let tokens = Tokens { client: None, admin: None };
     let api = Api::new(service.clone(), tokens, None, CancellationToken::new());
-    let router = router(api.clone(), service_kit::Faults::disabled(), Default::default());
+    let router = router(api.clone(), service_core::faults::Faults::disabled(), Default::default());
     let post = |path: &str, body: &str| {
         let request = Request::post(format!("/v1/sessions/{session_id}/{path}"))
             .header(header::CONTENT_TYPE, "application/json")

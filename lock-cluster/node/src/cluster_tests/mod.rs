@@ -31,7 +31,7 @@ use lock_api::{Problem, Reason, Role};
 use lock_core::{
     AcquireId, AcquireStatus, Command, EndReason, Label, LockName, LockNames, Reply, SessionId, TtlMs, WaitMs,
 };
-use service_kit::faults::Rule;
+use service_core::faults::Rule;
 use tempfile::TempDir;
 use testkit::{DEADLINE, eventually, free_ports};
 use uuid::Uuid;

@@ -248,7 +248,7 @@ async fn a_copied_cluster_never_dials_an_unlisted_original_member() {
     trial.stop().await;
 
     // A listener stands in for the original member 3, which the copies do not list.
-    let original = service_kit::bind(trial.cluster.members[2].peer_addr.parse().unwrap()).unwrap();
+    let original = service_kit::server::bind(trial.cluster.members[2].peer_addr.parse().unwrap()).unwrap();
     trial.move_all();
     trial.down_id = Some(3);
     trial.member_lists = [1, 2].map(|id| (id, trial.cluster.members[..2].to_vec())).into();

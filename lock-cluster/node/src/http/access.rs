@@ -8,8 +8,9 @@ use axum::extract::{FromRequestParts, Request, State};
 use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use kit_text::Secret;
 use lock_api::{Problem, Reason};
-use service_kit::{Secret, bearer};
+use service_kit::bearer;
 
 use super::{Api, ApiError};
 

@@ -2,10 +2,11 @@
 
 use axum::Json;
 use axum::extract::State;
+use kit_text::address::{host_and_port, url_host_and_port};
 use lock_api::{AddMember, Backup, ClusterStatus, LogTail, NodeStatus, Restored, RoundTrip};
 use serde::Deserialize;
-use service_kit::address::{host_and_port, url_host_and_port};
-use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiPath, ApiQuery};
 use utoipa::IntoParams;
 
 use super::access::Admin;

@@ -1,7 +1,7 @@
 //! Converts errors into HTTP problem details (RFC 9457).
 //!
 //! Two types are named `Problem`. [`lock_api::Problem`] is the lock service's error, which the binary
-//! protocol also uses. [`service_kit::Problem`] is the HTTP error response that all services share.
+//! protocol also uses. [`service_core::problem::Problem`] is the HTTP error response that all services share.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use lock_api::Problem;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// A handler's error response.
-pub(crate) struct ApiError(pub(super) service_kit::Problem);
+pub(crate) struct ApiError(pub(super) service_core::problem::Problem);
 
 impl ApiError {
     /// Adds a `reason` field to the body, unless `reason` is `None`.
@@ -28,7 +28,7 @@ impl ApiError {
 impl From<Problem> for ApiError {
     fn from(Problem { reason, detail, leader }: Problem) -> Self {
         let status = StatusCode::from_u16(reason.status()).expect("the table has real statuses");
-        let mut problem = service_kit::Problem::new(status, reason.to_string()).detail(detail);
+        let mut problem = service_core::problem::Problem::new(status, reason.to_string()).detail(detail);
         if let Some(leader) = leader {
             problem = problem.with("leader", leader);
         }
@@ -39,8 +39,8 @@ impl From<Problem> for ApiError {
     }
 }
 
-impl From<service_kit::Problem> for ApiError {
-    fn from(problem: service_kit::Problem) -> Self {
+impl From<service_core::problem::Problem> for ApiError {
+    fn from(problem: service_core::problem::Problem) -> Self {
         Self(problem)
     }
 }

@@ -13,7 +13,8 @@ use axum::http::{StatusCode, Uri};
 use lock_api::{Break, Broken, Lock, LockList};
 use lock_core::{Command, FencingToken, LockName, LockState, Reply};
 use serde::Deserialize;
-use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiPath, ApiQuery};
 use utoipa::IntoParams;
 
 use super::access::Admin;

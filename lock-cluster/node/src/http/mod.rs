@@ -36,7 +36,10 @@ use std::sync::Arc;
 use axum::routing::{delete, get, post, put};
 use axum::{Router, middleware};
 use lock_api::Role;
-use service_kit::{Faults, HttpService, Metrics, limits};
+use service_core::faults::Faults;
+use service_kit::limits;
+use service_kit::metrics::Metrics;
+use service_kit::service::HttpService;
 use tokio_util::sync::CancellationToken;
 use utoipa::OpenApi as _;
 

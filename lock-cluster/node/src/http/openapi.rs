@@ -5,8 +5,8 @@
 
 use lock_api::{Leader, Problem, Reason};
 use lock_core::Rejection;
-use service_kit::FieldError;
-use service_kit::problem::MEDIA_TYPE;
+use service_core::problem::FieldError;
+use service_core::problem::MEDIA_TYPE;
 use utoipa::openapi::example::ExampleBuilder;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::openapi::{ContentBuilder, Ref, RefOr, Response};
@@ -114,7 +114,8 @@ fn example_error(slug: &str, status: u16) -> ApiError {
         // `upgrade-required` has no `Reason` of its own.
         Reason::Other => return pipe::upgrade_required().into(),
         Reason::InvalidRequest => {
-            return service_kit::Problem::invalid("", "a value is malformed or out of range").into();
+            return service_core::problem::Problem::invalid("", "a value is malformed or out of range")
+                .into();
         }
         Reason::AlreadyReleased => {
             let detail = "this acquisition was already released; use a new acquire_id";

@@ -7,7 +7,7 @@ use axum::extract::{FromRequest, Request, State};
 use axum::http::StatusCode;
 use lock_api::{Acquire, Call, CallResponse, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Reason};
 use lock_core::{AcquireId, AcquireStatus, EndReason, SessionId};
-use service_kit::{ApiJson, ApiPath};
+use service_kit::extract::{ApiJson, ApiPath};
 
 use super::{Api, ApiError};
 use crate::service::{Batching, acquire_response};

@@ -1,7 +1,7 @@
 //! The reasons why a request can fail. `http/error.rs` turns each into a response.
 
 use guard::GuardError;
-use service_kit::Problem;
+use service_core::problem::Problem;
 
 /// The error of any operation on a payment or refund.
 #[derive(Debug, thiserror::Error)]

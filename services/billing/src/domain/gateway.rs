@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 use chrono::Utc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use service_kit::{Attempts, CallError};
+use service_core::retries::Attempts;
+use service_kit::peer::CallError;
 use ticketing_types::gateway::LedgerEntry;
 use ticketing_types::{CallContext, PaymentId, ProblemKind};
 

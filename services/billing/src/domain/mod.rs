@@ -31,7 +31,9 @@ mod resume;
 use std::time::Duration;
 
 use guard::Guards;
-use service_kit::{Faults, Peer, Tasks};
+use service_core::faults::Faults;
+use service_kit::peer::Peer;
+use service_kit::tasks::Tasks;
 use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
 
 use crate::store::Store;

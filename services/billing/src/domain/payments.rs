@@ -14,7 +14,7 @@ use std::slice;
 use std::time::Duration;
 
 use guard::ClientConnection;
-use service_kit::Attempts;
+use service_core::retries::Attempts;
 use ticketing_types::PaymentId;
 
 use super::begin::BeginOutcome;

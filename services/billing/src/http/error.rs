@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::ProblemKind;
 use ticketing_types::billing::GATEWAY_REFUSED_FIELD;
 

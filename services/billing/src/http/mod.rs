@@ -11,7 +11,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use service_kit::{ApiJson, ApiPath, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiPath};
 use ticketing_types::audit::StoredIds;
 use ticketing_types::billing::{
     AuthorizePayment, BillingRecords, PaymentIds, PaymentView, RefundPayment, RefundView,

@@ -11,7 +11,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use service_kit::{backoff_after, repeat};
+use service_core::retries::backoff_after;
+use service_kit::tasks::repeat;
 use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
 use tokio_util::sync::CancellationToken;
 

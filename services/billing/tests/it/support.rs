@@ -6,8 +6,9 @@ use std::time::Duration;
 use billing::Config;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
+use service_kit::args::ServiceArgs;
 use service_kit::args::defaults;
-use service_kit::{Running, ServiceArgs};
+use service_kit::server::Running;
 use testkit::{Reply, TestDb, http_client, send};
 use tokio_util::sync::CancellationToken;
 

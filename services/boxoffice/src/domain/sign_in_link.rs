@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
-use service_kit::{Secret, bearer};
+use kit_text::Secret;
+use service_kit::bearer;
 
 /// How long the link is valid after startup.
 const LIFETIME: Duration = Duration::from_secs(60 * 60);

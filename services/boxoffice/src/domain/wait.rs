@@ -21,7 +21,7 @@ impl TryFrom<String> for Wait {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let wait = service_kit::input::duration(&text)?;
+        let wait = kit_text::input::duration(&text)?;
         if wait > WAIT_MAX {
             return Err(format!("the limit is {}s", WAIT_MAX.as_secs()));
         }

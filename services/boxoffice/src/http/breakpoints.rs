@@ -2,8 +2,10 @@
 
 use axum::Json;
 use axum::extract::{Request, State};
-use service_kit::breakpoints::BreakpointSettings;
-use service_kit::{ApiPath, Problem, extract};
+use service_core::breakpoints::BreakpointSettings;
+use service_core::problem::Problem;
+use service_kit::extract;
+use service_kit::extract::ApiPath;
 use ticketing_types::stepping::{Report, Step};
 
 use crate::state::AppState;

@@ -160,5 +160,5 @@ fn with_example(body: Bytes, command: String) -> Bytes {
     }
 
     problem.insert("example".to_owned(), command.into());
-    service_kit::problem::body_of(&problem).into()
+    service_core::problem::body_of(&problem).into()
 }

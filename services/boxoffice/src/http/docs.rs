@@ -6,7 +6,9 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::Response;
 use axum::routing::get;
-use service_kit::{ApiPath, Outgoing, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::ApiPath;
+use service_kit::outgoing::Outgoing;
 use utoipa_swagger_ui::{Config, SwaggerUi, Url};
 
 use super::page::JAVASCRIPT_MEDIA_TYPE;

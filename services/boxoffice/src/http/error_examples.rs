@@ -4,7 +4,7 @@
 //! the kind's row in `domain/problems.md`, so a handler needs no examples of its own.
 
 use serde_json::json;
-use service_kit::FieldError;
+use service_core::problem::FieldError;
 use ticketing_types::inventory::ShortLine;
 use ticketing_types::{ProblemKind, Strategy};
 use utoipa::openapi::example::{Example, ExampleBuilder};
@@ -14,7 +14,7 @@ use crate::domain::problems::Explanation;
 
 /// An error, as problem details (RFC 9457). Some types have additional fields.
 #[derive(utoipa::ToSchema)]
-#[expect(dead_code, reason = "only describes what `service_kit::Problem` writes")]
+#[expect(dead_code, reason = "only describes what `service_core::problem::Problem` writes")]
 pub(super) struct Problem {
     /// The error's stable identifier, and the URL of its explanation.
     r#type: String,
@@ -63,7 +63,7 @@ fn example(slug: &str) -> Option<Example> {
     let Explanation { status, meaning, advice } = Explanation::find(slug)?;
     let problem = match ProblemKind::from_slug(slug) {
         Some(kind) => sample_problem(kind),
-        None => service_kit::Problem::new(status.parse().ok()?, slug.to_owned()),
+        None => service_core::problem::Problem::new(status.parse().ok()?, slug.to_owned()),
     };
 
     let first_sentence = meaning.split_inclusive(". ").next()?.trim_end().replace('`', "");
@@ -72,18 +72,19 @@ fn example(slug: &str) -> Option<Example> {
 }
 
 /// Returns an error of this kind. The most common additional fields get sample values.
-fn sample_problem(kind: ProblemKind) -> service_kit::Problem {
+fn sample_problem(kind: ProblemKind) -> service_core::problem::Problem {
     let problem = kind.problem();
     match kind {
-        ProblemKind::InvalidRequest => {
-            service_kit::Problem::invalid("", "an id must be 1 to 64 characters from a-z, 0-9 and -")
-        }
+        ProblemKind::InvalidRequest => service_core::problem::Problem::invalid(
+            "",
+            "an id must be 1 to 64 characters from a-z, 0-9 and -",
+        ),
         ProblemKind::SoldOut => problem.with(
             "lines",
             json!([{"event_id": "example-gala", "requested": 4, "available": 3, "may_return": false}]),
         ),
         ProblemKind::UnknownStrategy => problem.with("known", Strategy::ALL),
-        ProblemKind::StrategyUnavailable => problem.with(service_kit::problem::PERMANENT, true),
+        ProblemKind::StrategyUnavailable => problem.with(service_core::problem::PERMANENT, true),
         ProblemKind::OutcomeUnknown => problem.with_unknown_outcome(),
         _ => problem,
     }

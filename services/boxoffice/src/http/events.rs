@@ -6,7 +6,8 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::MethodRouter;
-use service_kit::{Problem, extract};
+use service_core::problem::Problem;
+use service_kit::extract;
 use ticketing_types::inventory::{CreateEvent, EventList, EventView, StrategyList};
 use ticketing_types::{EventId, ProblemKind, examples};
 

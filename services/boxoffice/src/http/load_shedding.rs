@@ -11,7 +11,8 @@ use axum::Router;
 use axum::extract::Request;
 use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
-use service_kit::{Metrics, extract};
+use service_kit::extract;
+use service_kit::metrics::Metrics;
 use tower::{ServiceExt as _, service_fn};
 
 use super::purchases::idempotency_key;

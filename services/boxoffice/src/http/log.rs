@@ -8,7 +8,9 @@ use axum::extract::State;
 use futures::future::join_all;
 use lock_api::LogTail;
 use serde::{Deserialize, Serialize};
-use service_kit::{ApiQuery, Outgoing, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::ApiQuery;
+use service_kit::outgoing::Outgoing;
 use ticketing_types::id::shorten_uuids;
 use utoipa::{IntoParams, ToSchema};
 

@@ -4,7 +4,7 @@
 //! (`domain/access_policy.rs`), the errors that any request can get, and the routes that every service has.
 
 use axum::http::{HeaderMap, Method};
-use service_kit::problem;
+use service_core::problem;
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 use utoipa::openapi::path::{HttpMethod, Operation, OperationBuilder};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
@@ -168,7 +168,7 @@ fn add_errors(operation: &mut Operation) {
     }
 }
 
-/// Describes the routes that [`service_kit::HttpService`] adds.
+/// Describes the routes that [`service_kit::service::HttpService`] adds.
 fn add_health_routes(document: &mut OpenApi) {
     for (name, summary, media_type) in [
         ("healthz", "Check liveness: the box office is running.", "application/json"),

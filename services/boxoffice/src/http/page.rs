@@ -9,10 +9,12 @@ use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, HeaderName, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use kit_text::input;
 use qrcode::{QrCode, render::svg};
 use serde::Deserialize;
 use serde_json::json;
-use service_kit::{ApiPath, ApiQuery, Problem, input};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiPath, ApiQuery};
 use ticketing_types::{Currency, Strategy};
 
 use crate::page_files::PageFiles;

@@ -10,8 +10,9 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use kit_text::Secret;
 use serde::Serialize;
-use service_kit::{Secret, bearer};
+use service_kit::bearer;
 
 use crate::domain::access_policy::{Caller, allowed_caller, is_local};
 use crate::state::AppState;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use axum::response::sse::Event;
 use chrono::Utc;
 use serde::Serialize;
-use service_kit::repeat;
+use service_kit::tasks::repeat;
 use tokio::sync::Mutex;
 
 use crate::stage::state::Stage;

@@ -22,7 +22,8 @@ use std::time::Instant;
 
 use axum::http::HeaderMap;
 use buyers::PurchaseResponse;
-use service_kit::{Problem, Tasks};
+use service_core::problem::Problem;
+use service_kit::tasks::Tasks;
 use ticketing_types::checkout::BuyTickets;
 use ticketing_types::{Cart, IdempotencyKey};
 use tokio::sync::MutexGuard;

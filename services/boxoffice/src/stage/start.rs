@@ -3,7 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use service_kit::{Running, repeat};
+use service_kit::server::Running;
+use service_kit::tasks::repeat;
 
 use super::feed;
 use super::state::Stage;

@@ -8,7 +8,7 @@ use axum::response::sse::Event;
 use buyers::Shop;
 use chrono::{DateTime, Utc};
 use parking_lot::{Mutex, MutexGuard};
-use service_kit::Slots;
+use service_kit::connection_slots::Slots;
 use tokio::sync::{broadcast, watch};
 
 use super::domain::audience::Audience;

@@ -9,7 +9,7 @@ use axum::body::Bytes;
 use axum::http::{HeaderValue, header};
 use buyers::topology::{Health, InstanceView};
 use service_kit::instances::{Instance, Status};
-use service_kit::{NoResponse, Outgoing};
+use service_kit::outgoing::{NoResponse, Outgoing};
 
 use super::filter::headers_for_client;
 

@@ -4,8 +4,9 @@
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName};
 use reqwest::Url;
+use service_core::problem::Problem;
 use service_kit::extract::read_body;
-use service_kit::{Outgoing, Problem};
+use service_kit::outgoing::Outgoing;
 use ticketing_types::header::{
     BREAKPOINTS, CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, IGNORED_INPUT, INSTANCE_INDEX,
     LOCK_STRATEGY, PAYMENT_KEY, TRACEPARENT,
@@ -73,7 +74,7 @@ mod tests {
             .header("x-mine", "1")
             .header("authorization", "Bearer presenter")
             .header("lock-strategy", "raft")
-            .header("traceparent", service_kit::traces::new_traceparent())
+            .header("traceparent", service_core::trace_context::new_traceparent())
             .body(Body::from("hello"))
             .expect("a request")
     }

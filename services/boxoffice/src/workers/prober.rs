@@ -18,7 +18,8 @@ use database_ids::Mismatch;
 use futures::future::{join_all, pending};
 use lock_api::{ClusterStatus, Lock, LockList};
 use serde::Deserialize;
-use service_kit::{Outgoing, repeat};
+use service_kit::outgoing::Outgoing;
+use service_kit::tasks::repeat;
 
 use crate::domain::topology::most_contended;
 use crate::state::AppState;

@@ -2,9 +2,10 @@
 //! from a lab (a workshop experiment).
 
 use boxoffice::Config;
+use kit_text::Secret;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
-use service_kit::{PresenterArgs, Secret};
+use service_kit::args::PresenterArgs;
 use testkit::DEADLINE;
 
 use crate::stub::{BoxOffice, config};

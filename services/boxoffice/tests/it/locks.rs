@@ -6,7 +6,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use boxoffice::Config;
 use serde_json::json;
-use service_kit::Problem;
+use service_core::problem::Problem;
 
 use crate::stub::{BoxOffice, Stub, config, lock_args, unreachable_url};
 

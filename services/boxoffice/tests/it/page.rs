@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use boxoffice::{Config, PageArgs};
+use kit_text::Secret;
 use serde_json::{Value, json};
-use service_kit::{PresenterArgs, Secret};
+use service_kit::args::PresenterArgs;
 use ticketing_types::Strategy;
 
 use crate::stub::{BoxOffice, Stub, config};

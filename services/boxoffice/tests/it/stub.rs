@@ -13,8 +13,9 @@ use axum::routing::{any, get};
 use axum::{Json, Router};
 use boxoffice::Config;
 use serde_json::{Value, json};
+use service_kit::args::LockArgs;
 use service_kit::args::defaults;
-use service_kit::{LockArgs, Running};
+use service_kit::server::Running;
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 
@@ -77,8 +78,13 @@ impl Stub {
         let router = routes.layer(from_fn_with_state(shared.clone(), record_request)).route("/readyz", ready);
 
         let shutdown = CancellationToken::new();
-        let listener = service_kit::bind(addr).expect("a port");
-        let running = service_kit::serve(listener, router, service_kit::Hosts::default(), shutdown.clone());
+        let listener = service_kit::server::bind(addr).expect("a port");
+        let running = service_kit::server::serve(
+            listener,
+            router,
+            service_kit::hosts::Hosts::default(),
+            shutdown.clone(),
+        );
         Self { addr: running.addr, shared, running: Some(running), shutdown }
     }
 

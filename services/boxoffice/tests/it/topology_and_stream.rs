@@ -12,7 +12,7 @@ use axum::{Json, Router};
 use boxoffice::Config;
 use reqwest::Response;
 use serde_json::{Value, json};
-use service_kit::Hosts;
+use service_kit::hosts::Hosts;
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 
@@ -83,8 +83,8 @@ async fn the_status_of_a_lock_node_is_read_again_while_a_check_waits_for_a_major
         }))
     };
     let routes = Router::new().route("/v1/cluster", get(status)).route("/readyz", get(ready));
-    let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).expect("a port");
-    let node = service_kit::serve(listener, routes, Hosts::default(), CancellationToken::new());
+    let listener = service_kit::server::bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let node = service_kit::server::serve(listener, routes, Hosts::default(), CancellationToken::new());
     let office =
         BoxOffice::start(Config { cluster: lock_args(vec![format!("http://{}", node.addr)]), ..config() })
             .await;

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::PaymentId;
 
 use super::AppState;

@@ -1,6 +1,6 @@
 //! Tests that `/openapi.json` documents exactly the errors that the gateway returns.
 
-use service_kit::Problem;
+use service_core::problem::Problem;
 use testkit::check_documented;
 
 use super::error::declined;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::ProblemKind;
 
 use crate::domain::ledger::LedgerError;

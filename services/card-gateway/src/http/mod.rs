@@ -14,7 +14,10 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use service_kit::{ApiJson, ApiPath, Faults, Problem, Tasks};
+use service_core::faults::Faults;
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiPath};
+use service_kit::tasks::Tasks;
 use ticketing_types::audit::StoredIds;
 use ticketing_types::gateway::{
     Authorize, Capture, Captures, EntryKind, Ledger as LedgerView, LedgerEntry, LedgerLookup, Refund, Void,

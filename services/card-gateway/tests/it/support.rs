@@ -5,7 +5,7 @@ use std::time::Duration;
 use card_gateway::{Config, start};
 use reqwest::Response;
 use serde_json::{Value, json};
-use service_kit::ServiceArgs;
+use service_kit::args::ServiceArgs;
 use testkit::{Reply, TestDb, http_client, send};
 use tokio_util::sync::CancellationToken;
 
@@ -35,7 +35,7 @@ pub(crate) struct Gateway {
     pub(crate) url: String,
     pub(crate) http: reqwest::Client,
     shutdown: CancellationToken,
-    running: service_kit::Running,
+    running: service_kit::server::Running,
 }
 
 impl Gateway {

@@ -21,7 +21,8 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use prometheus_client::metrics::counter::Counter;
-use service_kit::{Metrics, OverloadClock, report_overload};
+use service_kit::metrics::Metrics;
+use service_kit::overload::{OverloadClock, report_overload};
 use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;

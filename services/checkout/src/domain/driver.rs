@@ -18,8 +18,9 @@ use std::time::Instant;
 
 use chrono::TimeDelta;
 use guard::GuardError;
+use service_core::problem::Failure;
+use service_core::retries::Attempts;
 use service_db::is_outcome_unknown;
-use service_kit::{Attempts, Failure};
 use ticketing_types::CallContext;
 use ticketing_types::checkout::PurchaseStatus;
 

@@ -1,7 +1,7 @@
 //! Checkout's errors, named for what the client can do next. `http/response.rs` turns each into a response.
 
 use guard::GuardError;
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::PurchaseId;
 
 use super::rejection::Rejection;

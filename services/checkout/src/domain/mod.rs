@@ -37,7 +37,9 @@ pub mod steps;
 use std::time::Duration;
 
 use guard::Guards;
-use service_kit::{Faults, Peer, Tasks};
+use service_core::faults::Faults;
+use service_kit::peer::Peer;
+use service_kit::tasks::Tasks;
 use ticketing_types::{HoldTtlMs, Strategy};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use service_kit::{Failure, Problem};
+use service_core::problem::{Failure, Problem};
 use ticketing_types::ProblemKind;
 
 /// How long a buyer should wait before retrying after a transient rejection.

@@ -6,7 +6,7 @@
 
 use axum::http::StatusCode;
 use chrono::{DateTime, Utc};
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::{ProblemKind, PurchaseId};
 

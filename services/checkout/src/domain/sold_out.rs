@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde_json::json;
-use service_kit::CallError;
+use service_kit::peer::CallError;
 use ticketing_types::inventory::ShortLine;
 use ticketing_types::{Cart, EventId, ProblemKind};
 

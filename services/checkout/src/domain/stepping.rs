@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use service_kit::repeat;
+use service_kit::tasks::repeat;
 use ticketing_types::stepping::{Step, TIME_MAX};
 use ticketing_types::{CallContext, HoldTtlMs, PurchaseId};
 use tokio_util::task::AbortOnDropHandle;

@@ -6,7 +6,10 @@
 
 use std::time::Instant;
 
-use service_kit::{CallError, Effect, Problem, traces};
+use service_core::fault_syntax::Effect;
+use service_core::problem::Problem;
+use service_kit::peer::CallError;
+use service_kit::traces;
 use ticketing_types::billing::{AuthorizePayment, RefundPayment};
 use ticketing_types::inventory::PlaceHold;
 use ticketing_types::{CallContext, Money, ProblemKind, PurchaseId, RefundId};

@@ -2,7 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
-use service_kit::{ApiPath, ApiQuery, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiPath, ApiQuery};
 use ticketing_types::audit::StoredIds;
 use ticketing_types::checkout::CheckoutRecords;
 use ticketing_types::{EventId, ProblemKind};

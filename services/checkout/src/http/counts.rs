@@ -4,8 +4,9 @@
 
 use axum::Json;
 use axum::extract::State;
+use service_core::problem::Problem;
 use service_db::problem;
-use service_kit::{ApiJson, Problem};
+use service_kit::extract::ApiJson;
 use ticketing_types::billing::PaymentIds;
 use ticketing_types::counts::{ChargeTerms, PendingCounts};
 

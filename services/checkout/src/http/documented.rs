@@ -1,7 +1,7 @@
 //! Tests that `/openapi.json` documents exactly the errors that checkout's clients can get.
 
 use guard::GuardError;
-use service_kit::Problem;
+use service_core::problem::Problem;
 use testkit::check_documented;
 use ticketing_types::{ProblemKind, PurchaseId};
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::de::IgnoredAny;
-use service_kit::{Problem, extract::parse};
+use service_core::problem::Problem;
+use service_kit::extract::parse;
 use ticketing_types::checkout::BuyTickets;
 use ticketing_types::{Buyer, IdempotencyKey};
 

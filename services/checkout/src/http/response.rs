@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use service_kit::{Failure, Problem, problem};
+use service_core::problem;
+use service_core::problem::{Failure, Problem};
 use ticketing_types::checkout::CACHED_FIELD;
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use ticketing_types::{ProblemKind, PurchaseId};

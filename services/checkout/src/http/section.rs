@@ -6,7 +6,8 @@
 use axum::Json;
 use axum::extract::State;
 use guard::fence;
-use service_kit::{ApiJson, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::ApiJson;
 use ticketing_types::IdempotencyKey;
 use ticketing_types::checkout::BuyTickets;
 use ticketing_types::id::shorten_uuids;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use guard::fence;
+use service_core::retries::{Attempts, backoff_after};
 use service_db::{Db, with_writer};
-use service_kit::{Attempts, backoff_after};
 use sqlx::QueryBuilder;
 use sqlx::types::Json;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};

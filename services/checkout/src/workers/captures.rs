@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use service_kit::traces;
 use ticketing_types::{CallContext, PaymentId, PaymentKey};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -127,6 +126,6 @@ async fn save_result(checkout: &Checkout, purchase: Purchase, captured_ids: &[Pa
 /// Returns the purchases' trace ids, separated by spaces.
 fn join_trace_ids(purchases: &[Purchase]) -> String {
     let traceparents = purchases.iter().filter_map(|purchase| purchase.terms.traceparent.as_deref());
-    let trace_ids: Vec<_> = traceparents.filter_map(traces::trace_id).collect();
+    let trace_ids: Vec<_> = traceparents.filter_map(service_core::trace_context::trace_id).collect();
     trace_ids.join(" ")
 }

@@ -9,7 +9,7 @@
 use std::time::{Duration, Instant};
 
 use rand::seq::SliceRandom as _;
-use service_kit::{telemetry::CONTEXT, traces};
+use service_core::log_rules::CONTEXT;
 use ticketing_types::CallContext;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
@@ -97,7 +97,7 @@ impl Recovery {
 
     fn spawn_driver(&mut self, purchase: Purchase) {
         let id = &purchase.id;
-        let trace_id = purchase.terms.traceparent.as_deref().and_then(traces::trace_id);
+        let trace_id = purchase.terms.traceparent.as_deref().and_then(service_core::trace_context::trace_id);
         let span = tracing::error_span!(target: CONTEXT, "recovery", purchase.id = %id, trace.id = trace_id);
 
         let checkout = self.checkout.clone();

@@ -8,8 +8,9 @@ use futures::future::join_all;
 use guard::GuardArgs;
 use reqwest::Method;
 use serde_json::{Value, json};
+use service_kit::args::ServiceArgs;
 use service_kit::args::defaults;
-use service_kit::{Running, ServiceArgs};
+use service_kit::server::Running;
 use testkit::{
     DEADLINE, LockCluster, Reply, TestDb, eventually, for_each_engine, http_client, send, wait_ready,
 };

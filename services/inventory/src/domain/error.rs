@@ -1,7 +1,7 @@
 //! The reasons why a request can fail. `http/error.rs` turns each into a response.
 
 use guard::GuardError;
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::EventId;
 use ticketing_types::inventory::ShortLine;
 

@@ -28,7 +28,8 @@ pub(crate) mod sold_out;
 use std::time::Duration;
 
 use guard::Guards;
-use service_kit::{Faults, Tasks};
+use service_core::faults::Faults;
+use service_kit::tasks::Tasks;
 
 use crate::store::Store;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use guard::{Entry, ObservedSection, ObservedWrite, Observer, WriteRule};
-use service_kit::Attempts;
+use service_core::retries::Attempts;
 use ticketing_types::inventory::HoldView;
 use ticketing_types::log_purchase;
 use ticketing_types::stepping::Step;

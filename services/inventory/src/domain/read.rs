@@ -4,8 +4,8 @@
 //! got the last seat and its response was lost, its retry must get that hold, not "sold out".
 
 use guard::Entry;
+use service_core::retries::Attempts;
 use service_db::{Tx, is_serialization_failure};
-use service_kit::Attempts;
 use ticketing_types::EventId;
 
 use super::Inventory;

@@ -5,7 +5,8 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use service_kit::{ApiJson, ApiPath, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiPath};
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
 use ticketing_types::{CallContext, HoldId};
 use tracing::Span;

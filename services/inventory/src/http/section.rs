@@ -5,7 +5,8 @@
 
 use axum::Json;
 use axum::extract::State;
-use service_kit::{ApiPath, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::ApiPath;
 use ticketing_types::inventory::StrategyList;
 use ticketing_types::stepping::GuardedRow;
 use ticketing_types::{EventId, Strategy};

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use buyers::held_lock::{GrantHistory, grant_history};
-use service_kit::CallError;
+use service_kit::peer::CallError;
 use ticketing_types::{ProblemKind, Strategy};
 
 use super::SALE_TIMEOUT;

@@ -21,8 +21,8 @@ use std::convert::Infallible;
 
 use anyhow::{Context as _, ensure};
 use exercises::Lang;
+use kit_text::Secret;
 use service_db::connect_to_postgres;
-use service_kit::Secret;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -145,7 +145,7 @@ async fn on_given_server(url: &str, lang: Lang, stop: &CancellationToken) -> any
 
 /// Runs the sales on a temporary server, if PostgreSQL is installed and starts.
 async fn on_own_server(lang: Lang, stop: &CancellationToken) -> anyhow::Result<Postgres> {
-    let Some(bin) = service_kit::installed_postgres() else { return Ok(Postgres::NotInstalled) };
+    let Some(bin) = kit_host::installed_postgres() else { return Ok(Postgres::NotInstalled) };
     let (server, connections) = match OwnServer::start(&bin).await {
         Ok(started) => started,
         Err(error) => return Ok(Postgres::NotStarted(error)),

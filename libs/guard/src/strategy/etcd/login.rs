@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kit_text::Secret;
 use reqwest::RequestBuilder;
-use service_kit::Secret;
 use tokio::sync::{Mutex, watch};
 
 use super::response::{Failure, read_json};

@@ -7,11 +7,12 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use kit_text::{Secret, input};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use reqwest::{RequestBuilder, Response, Url, header::AUTHORIZATION};
 use serde_json::{Value, json};
-use service_kit::{Secret, input, peer::causes};
+use service_kit::client::causes;
 use tokio::time::{sleep, timeout};
 
 use super::login::{Login, Token};
@@ -53,7 +54,7 @@ impl Members {
         }
 
         Ok(Self {
-            http: Mutex::new(service_kit::http_client()),
+            http: Mutex::new(service_kit::client::http_client()),
             urls,
             failovers: AtomicUsize::new(0),
             failed_attempts: AtomicUsize::new(0),
@@ -63,7 +64,7 @@ impl Members {
 
     /// Empties the connection pool. Calls in progress continue.
     pub(super) fn drop_connections(&self) {
-        *self.http.lock() = service_kit::http_client();
+        *self.http.lock() = service_kit::client::http_client();
     }
 
     /// Returns how many attempts timed out or failed with a transient error.

@@ -2,7 +2,8 @@
 
 use reqwest::{Response, StatusCode};
 use serde_json::Value;
-use service_kit::{peer::causes, response_body};
+use service_kit::client::causes;
+use service_kit::response_body;
 
 /// The errors after which etcd's own client logs in again. Their HTTP statuses differ, so match the text.
 const LOGIN_ERRORS: [&str; 3] = ["invalid auth token", "revision of auth store is old", "user name is empty"];

@@ -16,9 +16,9 @@ use super::identity_check::{service_in, why_wrong};
 use super::instance::KnownInstances;
 use super::{Instance, Status};
 use crate::calling::outgoing::{NoResponse, Outgoing};
-use crate::input::without_password;
-use crate::serving::problem::Problem;
-use crate::serving::readiness::{CHECK_TIMEOUT, STOPPING};
+use crate::calling::readiness::{CHECK_TIMEOUT, STOPPING};
+use kit_text::input::without_password;
+use service_core::problem::Problem;
 
 const SERVING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Short, so that a recovered instance gets requests again before the next experiment starts.

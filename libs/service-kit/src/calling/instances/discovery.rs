@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::checks;
 use super::dns_name::{DnsName, NotFound};
 use super::instance::{Instance, KnownInstances};
-use crate::serving::identity::Identity;
+use crate::calling::identity::Identity;
 
 /// The most instances per service. Further ones get no requests.
 pub(super) const INSTANCES_MAX: usize = 32;

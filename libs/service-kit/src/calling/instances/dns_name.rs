@@ -9,9 +9,11 @@ use anyhow::bail;
 use http::{StatusCode, header};
 use reqwest::Url;
 
-use crate::calling::http_client::{causes, http_client_builder};
-use crate::calling::response_body::{self, BodyError};
-use crate::serving::identity::{self, Identity};
+use crate::calling::identity;
+use crate::calling::identity::Identity;
+use crate::connecting::client::{causes, http_client_builder};
+use crate::connecting::response_body;
+use crate::connecting::response_body::BodyError;
 
 /// Marks a URL for discovery, as in `dns+http://inventory:8201`.
 const SCHEME_PREFIX: &str = "dns+";

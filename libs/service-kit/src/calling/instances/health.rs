@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use crate::calling::outgoing::NoResponse;
-use crate::serving::readiness::ReadinessDetails;
+use crate::calling::readiness::ReadinessDetails;
 
 /// How long an instance must be unresponsive to count as lost. It exceeds
 /// [`DRAIN`](crate::serving::server::DRAIN), so an instance that has closed its port can still finish its

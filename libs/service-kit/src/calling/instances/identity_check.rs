@@ -7,10 +7,10 @@
 use bytes::Bytes;
 use http::Response;
 
-use crate::serving::identity::WRONG_SERVICE;
-use crate::serving::problem::Problem;
-use crate::serving::readiness::ReadinessDetails;
-use crate::serving::service::layers::SERVED_BY;
+use crate::calling::identity::SERVED_BY;
+use crate::calling::identity::WRONG_SERVICE;
+use crate::calling::readiness::ReadinessDetails;
+use service_core::problem::Problem;
 
 /// Returns the service name in a response, if it came from one of our services.
 pub(super) fn service_in(response: &Response<Bytes>) -> Option<String> {

@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::health::{Health, Status};
 use super::identity_check::{service_in, why_wrong};
+use crate::calling::identity::{EXPECTED_RUN, EXPECTED_SERVICE, Identity};
 use crate::calling::outgoing::{NoResponse, Outgoing};
-use crate::input;
-use crate::serving::identity::{EXPECTED_RUN, EXPECTED_SERVICE, Identity};
+use kit_text::input;
 
 /// The name of the calling instance, for the log. Several instances can share one process and its log.
 pub(super) type CallerName = Arc<OnceLock<String>>;

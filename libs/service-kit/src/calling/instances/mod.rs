@@ -12,7 +12,7 @@
 //! | `identity_check.rs` | decides whether a URL leads to the wrong service |
 //! | `instance.rs` | sends a request to one instance |
 //!
-//! The choice of an instance for a request is left to [`Peer`](crate::Peer) and to the box office.
+//! The choice of an instance for a request is left to [`Peer`](crate::peer::Peer) and to the box office.
 
 mod checks;
 mod discovery;
@@ -29,6 +29,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use futures::future::select_ok;
 use http::HeaderMap;
+use service_core::headers::INSTANCE_INDEX;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -40,10 +41,8 @@ pub use self::health::Status;
 pub use self::instance::Instance;
 use self::instance::{CallerName, KnownInstances};
 use crate::calling::outgoing::Outgoing;
-use crate::input;
+use kit_text::input;
 
-/// The header by which an experiment chooses among a service's healthy instances, counted from 0.
-pub const INSTANCE_INDEX: &str = "instance-index";
 /// How long a request waits for the first discovery result after startup.
 const FIRST_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 

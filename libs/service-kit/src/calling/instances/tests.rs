@@ -11,10 +11,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::discovery::{INSTANCES_MAX, MISSES_MAX};
 use super::*;
-use crate::serving::identity::Identity;
-use crate::{
-    Hosts, HttpService, NoResponse, Outgoing, Running, bind, http_client, http_client_builder, serve,
-};
+use crate::calling::identity::Identity;
+use crate::calling::outgoing::{NoResponse, Outgoing};
+use crate::connecting::client::{http_client, http_client_builder};
+use crate::serving::hosts::Hosts;
+use crate::serving::server::{Running, bind, serve};
+use crate::serving::service::HttpService;
 
 const HOST: &str = "demo.shop.test";
 

@@ -238,9 +238,10 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
+    use crate::observing::telemetry::LogFormat;
     use crate::observing::telemetry::rate_limit::with_counts;
-    use crate::observing::telemetry::{Flood, LogRules, Omitted, Quota};
-    use crate::{LogFormat, log_at};
+    use service_core::log_at;
+    use service_core::log_rules::{Flood, LogRules, Omitted, Quota};
 
     const STEPS: &str = "demo::steps";
     const OUTAGES: &str = "demo::outages";
@@ -385,10 +386,11 @@ mod tests {
             ready(Err(error))
         }
         async fn frequent(stop: CancellationToken) {
-            crate::repeat(PERIOD, stop.clone(), || fail_once(&stop, "the first error")).await;
+            crate::serving::tasks::repeat(PERIOD, stop.clone(), || fail_once(&stop, "the first error")).await;
         }
         async fn rare(stop: CancellationToken) {
-            crate::repeat(PERIOD, stop.clone(), || fail_once(&stop, "the second error")).await;
+            crate::serving::tasks::repeat(PERIOD, stop.clone(), || fail_once(&stop, "the second error"))
+                .await;
         }
 
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();

@@ -1,24 +1,26 @@
 //! Writes logs to stderr: as text on a terminal, as JSON lines otherwise. stdout has only the program's own
 //! output, such as `ready http://…`. [`kit_output`] keeps a closed or stalled log from affecting the program.
 
+mod args;
 mod filter;
 mod format;
 mod rate_limit;
-pub(crate) mod rules;
 
 use std::sync::{Arc, OnceLock};
 use std::thread;
 
+use service_core::log_rules::{CONTEXT, LogRules};
 use tracing::{Level, Subscriber};
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 use tracing_subscriber::{
     Layer, fmt, layer::SubscriberExt as _, registry::LookupSpan, util::SubscriberInitExt as _,
 };
 
+pub use self::args::{LogFormat, TelemetryArgs};
 use self::format::LineFormat;
 use self::rate_limit::RateLimiter;
-pub use self::rules::{CONTEXT, Flood, LogRules, Omitted, Quota};
-use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
+use crate::observing::traces;
+use kit_text::input::with_scheme;
 
 /// A service's log filter if `RUST_LOG` is not set. It hides noise from libraries, in particular:
 ///

@@ -13,8 +13,8 @@ use tracing_subscriber::Registry;
 use tracing_subscriber::filter::{FilterFn, LevelFilter, Targets, filter_fn};
 use tracing_subscriber::layer::Filter;
 
-use super::rules::{Flood, INJECTED_FAULTS, LogRules, Omitted, Quota};
-use crate::log_at;
+use service_core::log_at;
+use service_core::log_rules::{Flood, INJECTED_FAULTS, LogRules, Omitted, Quota};
 
 /// The size of a bucket, in lines.
 const BURST: u32 = 5;

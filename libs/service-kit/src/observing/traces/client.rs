@@ -5,7 +5,7 @@ use std::sync::Arc;
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
 use parking_lot::Mutex;
 
-use crate::calling::http_client::causes;
+use crate::connecting::client::causes;
 
 /// Keeps the cause of its last request's failure, which OpenTelemetry reports only as "network error".
 #[derive(Debug, Clone)]
@@ -16,7 +16,7 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn new() -> Self {
-        Self { http: crate::http_client(), last_error: Arc::default() }
+        Self { http: crate::connecting::client::http_client(), last_error: Arc::default() }
     }
 
     pub(super) fn take_error(&self) -> Option<String> {

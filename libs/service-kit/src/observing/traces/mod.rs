@@ -1,7 +1,7 @@
 //! Gives each request a trace id, and exports spans as OpenTelemetry traces if a collector is configured.
 //!
-//! Each request is a span, and its parent is the span of the caller: [`HttpService`](crate::HttpService)
-//! reads the header `traceparent`, and [`Peer`](crate::Peer) sends it. Work outside an HTTP request
+//! Each request is a span, and its parent is the span of the caller: [`crate::service::HttpService`]
+//! reads the header `traceparent`, and [`crate::peer::Peer`] sends it. Work outside an HTTP request
 //! joins its trace with [`join`].
 //!
 //! OpenTelemetry expects one service per process, but ours may run several. So [`join`] puts the service's
@@ -31,6 +31,7 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{
     Config, SamplingDecision, SamplingResult, SdkTracerProvider, ShouldSample, SpanData, SpanExporter,
 };
+use service_core::trace_context::{TRACEPARENT, new_traceparent, trace_id};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 use tracing::{Span, Subscriber};
@@ -38,10 +39,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
 
 use self::client::Client;
-use crate::input::without_password;
-
-/// The header of W3C Trace Context.
-pub const TRACEPARENT: &str = "traceparent";
+use kit_text::input::without_password;
 
 /// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a
 /// request, which the logs leave out.
@@ -114,36 +112,6 @@ pub fn traceparent() -> Option<String> {
     let span = context.span();
     let id = span.span_context();
     id.is_valid().then(|| format!("00-{}-{}-{:02x}", id.trace_id(), id.span_id(), id.trace_flags()))
-}
-
-/// Creates the `traceparent` of a new trace.
-pub fn new_traceparent() -> String {
-    // The lowest bit is set, because an id of all zeros is invalid.
-    let trace_id = rand::random::<u128>() | 1;
-    let span_id = rand::random::<u64>() | 1;
-    // The version is 00, and the flags 01 mean "sampled".
-    format!("00-{trace_id:032x}-{span_id:016x}-01")
-}
-
-/// Returns the trace id in a `traceparent`, if that is valid: `00-<32 hex>-<16 hex>-<2 hex>` in lower case,
-/// with ids that are not all zero.
-pub fn trace_id(traceparent: &str) -> Option<&str> {
-    let mut parts = traceparent.split('-');
-    let mut next_hex = |len: usize| {
-        let is_hex = |part: &str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        parts.next().filter(|part| part.len() == len && is_hex(part))
-    };
-    let version = next_hex(2)?;
-    let trace = next_hex(32)?;
-    let span = next_hex(16)?;
-    let _flags = next_hex(2)?;
-    // The standard forbids the version ff.
-    if parts.next().is_some() || version == "ff" {
-        return None;
-    }
-
-    let is_zero = |id: &str| id.bytes().all(|byte| byte == b'0');
-    if is_zero(trace) || is_zero(span) { None } else { Some(trace) }
 }
 
 /// Returns the trace id of a request, if its `traceparent` is valid.

@@ -10,15 +10,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use axum::{
-    BoxError, Router,
-    body::{Body, Bytes, HttpBody as _},
-    error_handling::HandleErrorLayer,
-    extract::{MatchedPath, Request, State},
-    http::{HeaderName, HeaderValue, Method, StatusCode},
-    middleware::{Next, from_fn_with_state},
-    response::{IntoResponse, Response},
-};
+use axum::body::{Body, Bytes, HttpBody as _};
+use axum::error_handling::HandleErrorLayer;
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::{BoxError, Router};
 use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
 use tower_http::{
     catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer,
@@ -27,20 +25,17 @@ use tower_http::{
 use tracing::{Level, Span, field::Empty};
 
 use super::around::around;
-use crate::{
-    calling::header_check::HeaderCheck,
-    experiments::faults::{Faults, RequestFault},
-    observing::metrics::Metrics,
-    observing::telemetry::CONTEXT,
-    observing::traces,
-    serving::connection_slots::Slot,
-    serving::extract::{BodyLimit, LIST_LEN_MAX, read_request_body},
-    serving::identity,
-    serving::problem::{self, Problem},
-};
-
-/// Names the instance that sent the response, so that clients can see the load balancing.
-pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("served-by");
+use crate::calling::header_check::HeaderCheck;
+use crate::calling::identity;
+use crate::calling::identity::SERVED_BY;
+use crate::observing::metrics::Metrics;
+use crate::observing::traces;
+use crate::serving::connection_slots::Slot;
+use crate::serving::extract::{BodyLimit, LIST_LEN_MAX, read_request_body};
+use service_core::faults::{Faults, RequestFault};
+use service_core::log_rules::CONTEXT;
+use service_core::problem;
+use service_core::problem::Problem;
 
 /// The per-service settings of the layers.
 pub(super) struct Layers {

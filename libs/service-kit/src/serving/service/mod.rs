@@ -26,15 +26,14 @@ use utoipa::openapi::{OpenApi, RefOr};
 
 pub use self::around::around;
 use self::layers::{Layers, complete_response};
-use crate::{
-    calling::header_check::HeaderCheck,
-    experiments::faults::Faults,
-    observing::metrics::{Format, Metrics, Sample},
-    observing::profile,
-    serving::identity,
-    serving::problem::Problem,
-    serving::readiness::Checks,
-};
+use crate::calling::header_check::HeaderCheck;
+use crate::calling::identity;
+use crate::observing::metrics::{Format, Metrics, Sample};
+use crate::observing::profile;
+use crate::serving::fault_routes;
+use crate::serving::readiness::Checks;
+use service_core::faults::Faults;
+use service_core::problem::Problem;
 
 const IN_FLIGHT_MAX_DEFAULT: usize = 4096;
 
@@ -96,7 +95,7 @@ impl HttpService {
 
     /// Declares a service that this one calls. If it is unreachable, `/readyz` reports that but still returns
     /// "ready".
-    pub fn calls(mut self, peer: crate::Peer) -> Self {
+    pub fn calls(mut self, peer: crate::calling::peer::Peer) -> Self {
         self.checks.peers.push(peer);
         self
     }
@@ -184,7 +183,7 @@ impl HttpService {
                 "/openapi.json",
                 get(move || async move { ([(header::CONTENT_TYPE, "application/json")], openapi) }),
             )
-            .merge(faults.map_or_else(Router::new, |faults| faults.routes()))
+            .merge(faults.as_ref().map_or_default(fault_routes::routes))
             .method_not_allowed_fallback(method_not_allowed)
             .layer(around(move |request| complete_response(check.clone(), request)))
             .layer(layers::served_by(&instance));

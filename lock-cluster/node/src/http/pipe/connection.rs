@@ -18,7 +18,7 @@ use lock_api::{
     Call, CallResult, Problem, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Reason, Request, Response, SILENCE_MAX,
     WriteDeadline,
 };
-use service_kit::Slot;
+use service_kit::connection_slots::Slot;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{interval_at, sleep, sleep_until};

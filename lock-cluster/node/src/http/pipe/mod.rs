@@ -17,8 +17,10 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
+use service_core::problem::Problem;
+use service_kit::connection_slots::Slot;
+use service_kit::metrics::Metrics;
 use service_kit::metrics::latency_histogram;
-use service_kit::{Metrics, Problem, Slot};
 use tokio::net::TcpStream;
 use tokio_util::task::TaskTracker;
 

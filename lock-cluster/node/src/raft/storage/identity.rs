@@ -92,7 +92,7 @@ impl Identity {
     /// The directory belongs to another member, was written by another version, or lacks its log or its
     /// identity.
     pub(crate) fn load_or_create(dir: &Path, member: u64) -> io::Result<Self> {
-        service_kit::file::create_private_dir(dir)?;
+        kit_text::file::create_private_dir(dir)?;
         let build = |disk, cluster: Option<ClusterId>| Self {
             dir: dir.to_owned(),
             member,

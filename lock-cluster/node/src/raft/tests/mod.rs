@@ -141,7 +141,7 @@ async fn start_member(
 
 /// Serves a member's peer port until the guard is dropped.
 fn listen(member: &Member, identity: &Arc<Identity>, consensus: &Consensus<crate::Tokio>) -> DropGuard {
-    let port = service_kit::bind(member.peer_addr.parse().unwrap()).unwrap();
+    let port = service_kit::server::bind(member.peer_addr.parse().unwrap()).unwrap();
     let closing = CancellationToken::new();
     let peers = Arc::new(Peers::new(None));
     let faults = NodeFaults::new(false, &[]);

@@ -10,7 +10,7 @@ use lock_api::frame::decode;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
 use serde::de::DeserializeOwned;
-use service_kit::{Slot, Slots};
+use service_kit::connection_slots::{Slot, Slots};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinSet;

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
-use service_kit::Problem;
+use service_core::problem::Problem;
 
 use super::ballots::{Ballots, VOTER_LEN_MAX};
 use super::lab::{LAB_PREFIX, LabView};

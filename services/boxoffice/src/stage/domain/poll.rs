@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::ProblemKind;
 
 use super::ballots::Ballots;

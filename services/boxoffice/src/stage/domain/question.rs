@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
-use service_kit::Problem;
+use service_core::problem::Problem;
 use utoipa::ToSchema;
 
 const OPTIONS_MAX: usize = 6;

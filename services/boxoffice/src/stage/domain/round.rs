@@ -4,7 +4,7 @@
 use buyers::{Plan, RoundProgress, RoundReport, RunId, StormPlan};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
-use service_kit::{FieldError, Problem};
+use service_core::problem::{FieldError, Problem};
 use ticketing_types::context::{parse_charge_strategy, parse_strategy};
 use ticketing_types::{EventId, PaymentKey};
 use utoipa::ToSchema;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use buyers::scene::{Challenge, Scene, Setup, Votes};
 use serde::Deserialize;
-use service_kit::Problem;
+use service_core::problem::Problem;
 use utoipa::ToSchema;
 
 use crate::stage::domain::ballots::VOTER_LEN_MAX;

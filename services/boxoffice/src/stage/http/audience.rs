@@ -8,7 +8,9 @@ use axum::response::IntoResponse;
 use axum::{Extension, Json};
 use chrono::Utc;
 use serde::Deserialize;
-use service_kit::{ApiJson, ApiQuery, Problem, Remote};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiQuery};
+use service_kit::server::Remote;
 use utoipa::IntoParams;
 
 use super::client_addr;

@@ -5,7 +5,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use chrono::Utc;
 use serde::Deserialize;
-use service_kit::{ApiJson, ApiQuery, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiQuery};
 use ticketing_types::ProblemKind;
 use utoipa::IntoParams;
 

@@ -11,7 +11,7 @@ mod stream;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use axum::Extension;
-use service_kit::Remote;
+use service_kit::server::Remote;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

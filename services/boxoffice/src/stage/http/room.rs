@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use service_kit::Problem;
+use service_core::problem::Problem;
 
 use crate::stage::domain::tally::RoomView;
 use crate::stage::state::Stage;

@@ -4,7 +4,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
-use service_kit::{ApiJson, ApiPath, Problem};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiPath};
 
 use crate::stage::domain::experiment::ExperimentList;
 use crate::stage::domain::round::{RoundList, RoundView, StartRound};

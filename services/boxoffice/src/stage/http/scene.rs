@@ -4,7 +4,9 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use buyers::scene::{Action, Setup};
 use serde::Deserialize;
-use service_kit::{ApiJson, ApiQuery, Problem, Remote};
+use service_core::problem::Problem;
+use service_kit::extract::{ApiJson, ApiQuery};
+use service_kit::server::Remote;
 use utoipa::{IntoParams, ToSchema};
 
 use super::client_addr;

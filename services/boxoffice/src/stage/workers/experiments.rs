@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use buyers::{Burst, Evidence, Plan, Progress, PurchaseResponse, Race, Record, Shop, judge};
 use parking_lot::Mutex;
-use service_kit::extract::parse_header;
+use service_core::headers::parse_header;
 use ticketing_types::checkout::{BuyTickets, PurchaseStatus};
 use ticketing_types::header::{LOCK_STRATEGY, PAYMENT_KEY};
 use ticketing_types::{Buyer, EventId, IdempotencyKey, PaymentKey, Strategy};

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use axum::http::Method;
 use futures::future::join_all;
-use service_kit::{NoResponse, Outgoing, repeat};
+use service_kit::outgoing::{NoResponse, Outgoing};
+use service_kit::tasks::repeat;
 use tokio::sync::Mutex;
 
 use crate::stage::domain::pages::{Owner, Pages};

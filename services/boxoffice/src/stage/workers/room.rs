@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::Strategy;
 use ticketing_types::inventory::{EventList, EventView};
 use tokio::sync::{Mutex, watch};

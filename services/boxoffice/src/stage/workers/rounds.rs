@@ -10,7 +10,8 @@ use std::time::Duration;
 use buyers::{Plan, Progress, RunId, Shop, ShopError};
 use chrono::Utc;
 use parking_lot::Mutex;
-use service_kit::{Problem, Tasks};
+use service_core::problem::Problem;
+use service_kit::tasks::Tasks;
 use ticketing_types::ProblemKind;
 
 use super::experiments::Experiments;

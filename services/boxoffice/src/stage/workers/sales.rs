@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use serde::Deserialize;
-use service_kit::Problem;
+use service_core::problem::Problem;
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::{EventId, PurchaseId};
 use tokio::time::timeout;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use axum::body::to_bytes;
 use futures::{Stream, stream};
 use parking_lot::Mutex;
-use service_kit::Outgoing;
+use service_kit::outgoing::Outgoing;
 use ticketing_types::EventId;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

@@ -2,10 +2,11 @@
 //! say why they do not, and the public topology does not reveal the token.
 
 use guard::GuardArgs;
+use kit_text::Secret;
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 use service_kit::args::defaults;
-use service_kit::{LockArgs, Secret, ServiceArgs};
+use service_kit::args::{LockArgs, ServiceArgs};
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;

@@ -6,11 +6,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use buyers::{Order, Record, Shop};
+use kit_text::Secret;
 use last_ticket::Ports;
 use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::args::defaults;
-use service_kit::{LockArgs, PresenterArgs, Running, Secret};
+use service_kit::args::{LockArgs, PresenterArgs};
+use service_kit::server::Running;
 use testkit::{DEADLINE, eventually, wait_ready};
 use ticketing_types::{EventId, Strategy};
 use tokio::task::JoinSet;

@@ -21,7 +21,7 @@ const MUTEX_STRATEGY: &str = "process";
 
 /// Forwards requests to `shop`, and counts those whose lock it replaces.
 fn proxy(shop: String, replaced: Arc<AtomicUsize>) -> Router {
-    let client = service_kit::http_client();
+    let client = service_kit::client::http_client();
     Router::new().fallback(move |method: Method, uri: Uri, mut headers: HeaderMap, body: String| async move {
         // A request can select its strategy in a header or in its body.
         for value in headers.values_mut().filter(|value| **value == LOCK_STRATEGY) {

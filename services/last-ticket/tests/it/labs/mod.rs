@@ -25,9 +25,9 @@ use std::process::{Command, Output};
 
 use exercises::Lang;
 use exercises::plan::{self, Part};
+use kit_text::Secret;
 use reqwest::Method;
 use serde_json::{Value, json};
-use service_kit::Secret;
 use testkit::{DEADLINE, StallWatch};
 
 use crate::support::client::send_retrying;

@@ -49,7 +49,7 @@ type Spans = Arc<Mutex<HashMap<String, Span>>>;
 
 /// Starts a collector for OTLP as JSON over HTTP. Returns its URL.
 async fn start_collector(spans: Spans) -> String {
-    let listener = service_kit::bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let listener = service_kit::server::bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let receive = async move |Json(body): Json<Value>| {
         let mut spans = spans.lock().unwrap();

@@ -1,9 +1,9 @@
 //! The OpenAPI document of the box office: its examples work, and it matches the upstream services'
 //! documents.
 
+use kit_text::Secret;
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
-use service_kit::Secret;
 
 use crate::support::AllInOne;
 use crate::support::client::{ApiClient, send_retrying};

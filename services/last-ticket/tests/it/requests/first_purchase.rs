@@ -2,9 +2,9 @@
 //! request.
 
 use futures::future::join_all;
+use kit_text::Secret;
 use reqwest::Method;
 use serde_json::json;
-use service_kit::Secret;
 
 use crate::support::client::{cart, send_retrying};
 use crate::support::console::{ShopConsole, can_paste, paste_retrying};

@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use kit_text::Secret;
 use last_ticket::{Shop, ShopConfig};
-use service_kit::Secret;
 use testkit::TestDb;
 use tokio_util::sync::CancellationToken;
 

@@ -8,8 +8,8 @@ use openraft::StorageError;
 use openraft::impls::{Entry, EntryPayload};
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::testing::log::{StoreBuilder, Suite};
-use service_kit::Effect;
-use service_kit::faults::Rule;
+use service_core::fault_syntax::Effect;
+use service_core::faults::Rule;
 use tempfile::TempDir;
 
 use crate::faults::NodeFaults;

@@ -4,7 +4,7 @@
 //! at once, they would collide again. So each waits for a random time ("full jitter") below a bound that
 //! doubles with every failure, up to a cap. Retries end at a deadline, or after a number of attempts.
 //!
-//! The caller owns the retry loop. `peer.rs` has the one for calls to other services.
+//! The caller owns the retry loop. `service-kit`'s `peer.rs` has the one for calls to other services.
 
 use std::time::{Duration, Instant};
 

@@ -39,7 +39,7 @@ pub enum Effect {
 const FAULT_WAIT_MAX: Duration = Duration::from_secs(300);
 
 fn parse_wait(text: &str) -> Option<Duration> {
-    crate::input::duration(text).ok().filter(|wait| *wait <= FAULT_WAIT_MAX)
+    kit_text::input::duration(text).ok().filter(|wait| *wait <= FAULT_WAIT_MAX)
 }
 
 impl FromStr for Effect {

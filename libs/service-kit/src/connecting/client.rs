@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustls_platform_verifier::BuilderVerifierExt as _;
 
-use crate::calling::dns_lookups::SharedLookups;
+use crate::connecting::dns_lookups::SharedLookups;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const IDLE_CONNECTIONS_PER_HOST_MAX: usize = 1024;

@@ -6,9 +6,9 @@ use tracing::Level;
 /// warning needs them most. Create them at the level `error`, and with few fields.
 pub const CONTEXT: &str = "service_kit::context";
 /// The target of the warning that a fault was injected into a request.
-pub(crate) const INJECTED_FAULTS: &str = "service_kit::experiments::faults";
+pub const INJECTED_FAULTS: &str = "service_kit::experiments::faults";
 
-/// A program's rules, which add to those for this crate and the lock cluster.
+/// A program's rules, which add to those for `service-kit` and the lock cluster.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LogRules {
     /// The lines that have a rate limit of their own.

@@ -15,8 +15,8 @@ use axum::{Extension, Json};
 use http::{HeaderMap, HeaderName, StatusCode};
 use serde::{Deserialize, Serialize};
 
-use crate::serving::problem::Problem;
 use crate::starting::shutdown;
+use service_core::problem::Problem;
 
 pub(crate) const PATH: &str = "/instance";
 /// The request header with the id of the process for which the request is meant.
@@ -24,6 +24,8 @@ pub(crate) const EXPECTED_RUN: HeaderName = HeaderName::from_static("expected-ru
 
 /// The request header with the name of the service for which the request is meant.
 pub(crate) const EXPECTED_SERVICE: HeaderName = HeaderName::from_static("expected-service");
+/// Names the instance that sent the response, so that clients can see the load balancing.
+pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("served-by");
 /// The problem slug for a request that is meant for another service.
 pub(crate) const WRONG_SERVICE: &str = "wrong-service";
 

@@ -21,20 +21,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use axum::extract::{FromRequestParts, State};
-use axum::http::StatusCode;
-use axum::http::request::Parts;
-use axum::routing::{get, put};
-use axum::{Json, Router};
+use axum_core::extract::FromRequestParts;
 use futures::future::try_join_all;
+use http::StatusCode;
+use http::request::Parts;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
-use crate::experiments::breakpoints::{BREAKPOINTS, BreakpointSettings, Breakpoints, Controlled};
-use crate::experiments::fault_syntax::{Effect, FaultSpec};
-use crate::observing::telemetry::rules::INJECTED_FAULTS;
-use crate::serving::extract::{ApiJson, ApiPath, parse_header};
-use crate::serving::problem::Problem;
+use crate::breakpoints::{BREAKPOINTS, BreakpointSettings, Breakpoints, Controlled};
+use crate::fault_syntax::{Effect, FaultSpec};
+use crate::headers::parse_header;
+use crate::log_rules::INJECTED_FAULTS;
+use crate::problem::Problem;
 
 /// The seed for a fault from the `Fault` header, which cannot name one.
 const HEADER_SEED: u64 = 0;
@@ -128,7 +126,7 @@ pub const FAULT: &str = "fault";
 /// One request's injected fault, and whether to drop its response.
 ///
 /// `drop-reply` may fire while the work is in progress. It only sets a flag here. The work continues, and
-/// [`crate::HttpService`] then closes the connection instead of responding.
+/// `HttpService` then closes the connection instead of responding.
 #[derive(Debug, Clone, Default)]
 pub struct RequestFault {
     /// From the `Fault` header, if the process allows faults.
@@ -145,7 +143,8 @@ impl RequestFault {
         self.reply_dropped.store(true, Relaxed);
     }
 
-    pub(crate) fn is_reply_dropped(&self) -> bool {
+    /// Whether the response must be lost.
+    pub fn is_reply_dropped(&self) -> bool {
         self.reply_dropped.load(Relaxed)
     }
 }
@@ -196,6 +195,25 @@ impl Faults {
         self.enabled
     }
 
+    /// Returns 403 `faults-disabled`, unless points can be armed.
+    pub fn ensure_enabled(&self) -> Result<(), Problem> {
+        if self.enabled {
+            return Ok(());
+        }
+        Err(Problem::new(StatusCode::FORBIDDEN, "faults-disabled")
+            .detail("this process was started without --enable-faults"))
+    }
+
+    /// Sets or renews the breakpoints with this name. If their request is waiting, returns what it observed.
+    pub fn set_breakpoints(
+        &self,
+        name: String,
+        settings: BreakpointSettings,
+    ) -> Result<Option<serde_json::Value>, Problem> {
+        self.ensure_enabled()?;
+        self.breakpoints.configure(name, settings)
+    }
+
     /// Whether a request may be waiting at a breakpoint. All instances of a service get the same breakpoints,
     /// so the request can be in another instance.
     pub fn has_breakpoints(&self) -> bool {
@@ -226,7 +244,7 @@ impl Faults {
 
     /// Arms a point, or disarms it if `rule` is `None`. Both reset its counters.
     pub fn set(&self, point: &str, rule: Option<Rule>) -> Result<(), Problem> {
-        ensure_enabled(self)?;
+        self.ensure_enabled()?;
         let mut points = self.points();
         let Some(state) = points.get_mut(point) else {
             let known: Vec<_> = points.keys().collect();
@@ -277,15 +295,6 @@ impl Faults {
 
     fn points(&self) -> MutexGuard<'_, BTreeMap<&'static str, PointView>> {
         self.points.lock()
-    }
-
-    /// `/v1/faults`, `/v1/faults/{point}` and `/v1/breakpoints/{name}`.
-    pub(crate) fn routes(&self) -> Router {
-        Router::new()
-            .route("/v1/faults", get(list))
-            .route("/v1/faults/{*point}", put(arm).delete(disarm))
-            .route("/v1/breakpoints/{name}", put(set_breakpoints))
-            .with_state(self.clone())
     }
 }
 
@@ -382,52 +391,6 @@ fn fires(seed: u64, hit: u64, percent: u8) -> bool {
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     mixed ^= mixed >> 31;
     mixed % 100 < u64::from(percent)
-}
-
-fn ensure_enabled(faults: &Faults) -> Result<(), Problem> {
-    if faults.enabled {
-        return Ok(());
-    }
-    Err(Problem::new(StatusCode::FORBIDDEN, "faults-disabled")
-        .detail("this process was started without --enable-faults"))
-}
-
-/// `GET /v1/faults`
-async fn list(State(faults): State<Faults>) -> Result<Json<FaultsView>, Problem> {
-    ensure_enabled(&faults)?;
-    Ok(Json(faults.view()))
-}
-
-/// `PUT /v1/faults/{point}`
-async fn arm(
-    State(faults): State<Faults>,
-    ApiPath(point): ApiPath<String>,
-    rule: Result<ApiJson<Rule>, Problem>,
-) -> Result<Json<FaultsView>, Problem> {
-    // "Faults are disabled" takes precedence over an invalid body.
-    ensure_enabled(&faults)?;
-    let ApiJson(rule) = rule?;
-    faults.arm(&point, rule)?;
-    Ok(Json(faults.view()))
-}
-
-/// `DELETE /v1/faults/{point}`
-async fn disarm(
-    State(faults): State<Faults>,
-    ApiPath(point): ApiPath<String>,
-) -> Result<StatusCode, Problem> {
-    faults.set(&point, None)?;
-    Ok(StatusCode::NO_CONTENT)
-}
-
-/// `PUT /v1/breakpoints/{name}`
-async fn set_breakpoints(
-    State(faults): State<Faults>,
-    ApiPath(name): ApiPath<String>,
-    ApiJson(orders): ApiJson<BreakpointSettings>,
-) -> Result<Json<Option<serde_json::Value>>, Problem> {
-    ensure_enabled(&faults)?;
-    faults.breakpoints.configure(name, orders).map(Json)
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ mod tests {
         let url = format!("http://localhost:{}/", listener.local_addr().expect("an address").port());
         tokio::select! {
             accepted = listener.accept() => drop(accepted.expect("a connection")),
-            result = crate::http_client().get(url).send() => panic!("{result:?}"),
+            result = crate::connecting::client::http_client().get(url).send() => panic!("{result:?}"),
         }
     }
 }

@@ -49,8 +49,8 @@ impl Drop for ReservedPort {
 }
 
 /// Opens a listening socket, for a reservation or for a server that has none.
-pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
-    if crate::starting::free_ports::would_share(addr) {
+pub fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    if crate::free_ports::would_share(addr) {
         return Err(io::ErrorKind::AddrInUse.into());
     }
 
@@ -61,12 +61,12 @@ pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Returns the socket that is reserved for this address, once.
-pub(crate) fn take(addr: SocketAddr) -> Option<std::net::TcpListener> {
+pub fn take(addr: SocketAddr) -> Option<std::net::TcpListener> {
     sockets().get_mut(&addr)?.take()
 }
 
 /// Whether this URL's port is reserved, so that only an in-process server may receive its requests.
-pub(crate) fn is_reserved(base_url: &str) -> bool {
+pub fn is_reserved(base_url: &str) -> bool {
     let Ok(addr) = base_url.trim_start_matches("http://").parse::<SocketAddr>() else { return false };
     sockets().contains_key(&addr)
 }

@@ -3,11 +3,11 @@
 //! A controller, such as a test, sends named [`BreakpointSettings`] to every instance
 //! (`PUT /v1/breakpoints/{name}`), and then a request with the header `Breakpoints: <name>`. The request
 //! waits at a breakpoint for as long as the settings list it. The `PUT` response reports what the waiting
-//! request observed, and how long it has waited. Every [fault point](crate::experiments::faults) is also a
+//! request observed, and how long it has waited. Every [fault point](crate::faults) is also a
 //! breakpoint; the tests use those.
 //!
 //! Sending the settings is idempotent. They expire after `LEASE`, so a controller that crashes leaves no
-//! request waiting. Like all [faults](crate::experiments::faults), breakpoints exist only in a process with
+//! request waiting. Like all [faults](crate::faults), breakpoints exist only in a process with
 //! `--enable-faults`.
 
 use std::collections::HashMap;
@@ -20,7 +20,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::serving::problem::Problem;
+use crate::problem::Problem;
 
 /// The header that names a request's breakpoint settings.
 pub const BREAKPOINTS: &str = "breakpoints";

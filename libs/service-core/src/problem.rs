@@ -10,11 +10,9 @@
 
 use std::{borrow::Cow, ops::Deref, time::Duration};
 
-use axum::{
-    body::Body,
-    http::{HeaderMap, HeaderValue, StatusCode, header},
-    response::{IntoResponse, Response},
-};
+use axum_core::body::Body;
+use axum_core::response::{IntoResponse, Response};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
 use serde::{Serialize, Serializer as _};
 use serde_json::{Map, Value};
 
@@ -46,7 +44,7 @@ pub struct Parts {
     pub title: Cow<'static, str>,
     /// What happened, and what the client can do.
     pub detail: Option<String>,
-    /// The path of the request. [`crate::HttpService`] adds it.
+    /// The path of the request. `HttpService` adds it.
     pub instance: Option<String>,
     /// Extension members.
     pub extensions: Map<String, Value>,
@@ -334,7 +332,7 @@ impl IntoResponse for Problem {
 }
 
 /// If the response is a problem without an `instance`, sets that member to the request's path.
-pub(crate) fn add_instance(mut response: Response, path: &str) -> Response {
+pub fn add_instance(mut response: Response, path: &str) -> Response {
     if let Some(problem) = response.extensions().get::<Problem>()
         && problem.instance.is_none()
     {
