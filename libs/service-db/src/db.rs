@@ -12,9 +12,10 @@ use migrations::Migrations;
 use service_core::retries::Attempts;
 use tokio::time::timeout;
 
+#[cfg(feature = "interception")]
+use crate::interception::{Interception, WriteFault};
 use crate::{
     errors::{commit_error, is_retryable, is_write_rejection, timed_out},
-    interception::{Interception, WriteFault},
     pool::__in_time,
     postgres::{self, PostgresDb, ServerWait},
     sqlite::SqliteDb,
@@ -39,6 +40,7 @@ pub enum Engine {
 pub struct Db {
     inner: Inner,
     /// Lets tests inject write faults.
+    #[cfg(feature = "interception")]
     interception: Interception,
 }
 
@@ -58,7 +60,11 @@ impl Db {
         let url = &with_scheme_if_server(url.trim());
         let engine = engine_of(url)?;
         let inner = open(engine, url, migrations).await.with_context(|| open_error_context(url))?;
-        Ok(Self { inner, interception: Interception::for_url(url) })
+        Ok(Self {
+            inner,
+            #[cfg(feature = "interception")]
+            interception: Interception::for_url(url),
+        })
     }
 
     /// Checks that this version can migrate the database at `url`, if it exists. Changes nothing, so a
@@ -159,7 +165,9 @@ impl Db {
     {
         // The future's type name contains the path of the calling function, by which a test selects the
         // writes to fail.
+        #[cfg(feature = "interception")]
         let injected_fault = self.interception.fault(std::any::type_name::<F>());
+        #[cfg(feature = "interception")]
         if injected_fault == Some(WriteFault::Before) {
             return Err(sqlx::Error::PoolTimedOut);
         }
@@ -177,6 +185,7 @@ impl Db {
                     return Err(error);
                 }
                 Err(error) if is_retryable(&error) => error,
+                #[cfg(feature = "interception")]
                 Ok(_) if injected_fault == Some(WriteFault::After) => {
                     return Err(commit_error(sqlx::Error::PoolTimedOut));
                 }

@@ -54,6 +54,7 @@ mod conditional;
 mod db;
 mod errors;
 #[doc(hidden)] // Only for tests.
+#[cfg(feature = "interception")]
 pub mod interception;
 mod macros;
 mod migrate;
