@@ -5,11 +5,11 @@
 //! ordinary request, the observer only measures and counts. In a demonstration, it also stops the request at
 //! breakpoints for the *presenter* (the person who demonstrates the shop), and injects faults.
 
-use chrono::{DateTime, SubsecRound as _, Utc};
 use service_core::faults::Faults;
 use service_core::problem::Problem;
 use ticketing_types::stepping::Step;
 use ticketing_types::{CallContext, SectionTimings};
+use timestamp::Timestamp;
 
 use crate::{Entry, WriteRule, fence};
 
@@ -32,7 +32,7 @@ pub struct Observer<'a> {
     context: &'a CallContext,
     scope: &'a str,
     /// When the stock was read. Only inventory's section sets this and `available_read`.
-    read_at: Option<DateTime<Utc>>,
+    read_at: Option<Timestamp>,
     /// The number of available seats that the read returned.
     available_read: Option<i64>,
 }
@@ -59,7 +59,7 @@ impl<'a> Observer<'a> {
     pub async fn after_read(&mut self, entry: &mut Entry, read: Step) {
         if let Step::ReadStock { available, .. } = read {
             // Inventory stores microseconds, and a retry must report the same time.
-            self.read_at = Some(Utc::now().trunc_subsecs(6));
+            self.read_at = Some(Timestamp::now().truncate_to_microsecond());
             self.available_read = Some(available);
         }
         self.breakpoint_with_sql(entry, read).await;
@@ -86,7 +86,7 @@ impl<'a> Observer<'a> {
             lock_wait_ms: entry.waited.as_secs_f64() * 1000.0,
             section_ms: entry.inside().as_secs_f64() * 1000.0,
             read_at: self.read_at,
-            written_at: Some(Utc::now()),
+            written_at: Some(Timestamp::now()),
             available_read: if write_uses_read { self.available_read } else { None },
         }
     }

@@ -5,7 +5,9 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
+
+use time::macros::format_description;
 
 /// The interval between reports while the reader remains too slow.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -57,7 +59,8 @@ pub(crate) fn report(is_queue_empty: bool, write: impl FnOnce(&str) -> io::Resul
 
 /// Formats the report as a log line at the level `WARN`.
 fn format_report(lines: u64) -> String {
-    let now = humantime::format_rfc3339_micros(SystemTime::now());
+    let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:6]Z");
+    let now = time::UtcDateTime::now().format(format).unwrap_or_default();
     let message = format!("{lines} log lines were dropped, because they could not be written to stderr");
     if IS_JSON.load(Relaxed) {
         format!(

@@ -12,9 +12,11 @@
 //!
 //! This is a separate crate so that the exercise grader and the k6 engine can use it without an HTTP server.
 
+#[cfg(feature = "cli")]
 mod cli;
 mod dropped;
 mod exit;
+#[cfg(feature = "cli")]
 mod help;
 pub mod signals;
 mod sink;
@@ -23,9 +25,11 @@ use std::fmt;
 use std::io::{self, IsTerminal as _, Write};
 use std::os::fd::{AsRawFd, RawFd};
 
+#[cfg(feature = "cli")]
 pub use cli::{complete_values, completions, usage};
 pub use dropped::{dropped_lines, report_drops_as_json};
 pub use exit::{Output, flush, watch_signals};
+#[cfg(feature = "cli")]
 pub use help::{Help, Summary};
 
 use crate::sink::{Kind, SINKS, Sink};

@@ -24,21 +24,54 @@ pub fn duration_or_number(text: &str, default_unit: &str) -> Result<Duration, St
     duration(&format!("{text}{unit}"))
 }
 
-/// Adds up spans such as `1m` and `30s`. humantime does that too, but panics if the sum is 2^64 seconds.
+/// Adds up spans such as `1m` and `30s`.
 fn sum_of_spans(mut text: &str) -> Option<Duration> {
     let mut sum = Duration::ZERO;
     loop {
-        let unit_start = text.find(char::is_alphabetic).unwrap_or(text.len());
-        let unit_length = text[unit_start..].find(|c: char| c.is_ascii_digit());
-        let (span, rest) = text.split_at(unit_length.map_or(text.len(), |length| unit_start + length));
-        #[expect(clippy::disallowed_methods, reason = "one span cannot overflow")]
-        let time = humantime::parse_duration(span).ok()?;
-        sum = sum.checked_add(time)?;
+        // Zero needs no unit.
+        if text == "0" {
+            return Some(sum);
+        }
+        let (number, rest) = text.split_at(text.find(char::is_alphabetic)?);
+        let (unit, rest) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
+        sum =
+            sum.checked_add(span(&number.replace(char::is_whitespace, ""), length_of(unit.trim_end())?)?)?;
         if rest.is_empty() {
             return Some(sum);
         }
         text = rest;
     }
+}
+
+/// Multiplies a unit by a decimal number. The result must be a whole number of nanoseconds.
+fn span(number: &str, unit: Duration) -> Option<Duration> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_digits(whole) || !is_digits(fraction) {
+        return None;
+    }
+    let scale = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
+    let scaled = format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(unit.as_nanos())?;
+    let nanos = scaled / scale;
+    (scaled.is_multiple_of(scale) && nanos <= Duration::MAX.as_nanos())
+        .then(|| Duration::from_nanos_u128(nanos))
+}
+
+fn length_of(unit: &str) -> Option<Duration> {
+    Some(match unit {
+        "ns" | "nsec" | "nanos" => Duration::from_nanos(1),
+        "us" | "µs" | "usec" => Duration::from_micros(1),
+        "ms" | "msec" | "millis" => Duration::from_millis(1),
+        "s" | "sec" | "secs" | "second" | "seconds" => Duration::from_secs(1),
+        "m" | "min" | "mins" | "minute" | "minutes" => Duration::from_mins(1),
+        "h" | "hr" | "hrs" | "hour" | "hours" => Duration::from_hours(1),
+        "d" | "day" | "days" => Duration::from_hours(24),
+        "w" | "wk" | "wks" | "week" | "weeks" => Duration::from_hours(7 * 24),
+        // Averages: 30.44 days, and 365.25 days.
+        "month" | "months" => Duration::from_secs(2_630_016),
+        "y" | "yr" | "yrs" | "year" | "years" => Duration::from_hours(8766),
+        _ => return None,
+    })
 }
 
 /// Parses the base URL of an HTTP server. Adds `http://` if there is no scheme, and removes a trailing slash.
@@ -134,6 +167,14 @@ mod tests {
             [("500ms", 500), ("1.5s", 1_500), ("1m30s", 90_000), (" 2 S ", 2_000), ("1m 2s 3ms", 62_003)]
         {
             assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
+        }
+        for (text, seconds) in
+            [("0", 0), ("0.5 min", 30), ("1.5d", 129_600), ("2 weeks", 1_209_600), ("1y", 31_557_600)]
+        {
+            assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}");
+        }
+        for text in ["+1s", ".5s", "1.s", "1.2.3s", "0.5ns", "1 s s", "99999999999999999999y"] {
+            assert!(duration(text).is_err(), "{text}");
         }
         for text in ["", "5", "-1s", "1,5s", "soon", "1m30", "1m-1s", "18446744073709551615s1000ms"] {
             assert!(duration(text).is_err(), "{text}");

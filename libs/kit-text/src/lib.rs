@@ -22,6 +22,11 @@ mod table;
 pub use secret::Secret;
 pub use table::{table, table_of_numbers};
 
+/// Writes a duration as [`input::duration`] reads it, such as `1m30s`.
+pub fn duration_text(duration: std::time::Duration) -> String {
+    time::SignedDuration::try_from(duration).unwrap_or(time::SignedDuration::MAX).to_string()
+}
+
 /// Quotes `word` for a POSIX shell, if necessary.
 pub fn shell_word(word: &str) -> String {
     // Only a NUL cannot be quoted, and no path or argument contains one.

@@ -17,9 +17,9 @@
 //! select 1 from changed
 //! ```
 
-use chrono::{DateTime, Utc};
 use serde_json::value::{RawValue, to_raw_value};
 use sqlx::{AssertSqlSafe, types::Json};
+use timestamp::Timestamp;
 
 use crate::{Db, Engine, Tx, tx, with_tx};
 
@@ -52,7 +52,7 @@ pub struct NewRow {
 pub enum Value {
     Text(Option<String>),
     Integer(Option<i64>),
-    Time(Option<DateTime<Utc>>),
+    Time(Option<Timestamp>),
     Json(Box<RawValue>),
 }
 
@@ -208,7 +208,7 @@ macro_rules! value_from {
 value_from!(&str => Text);
 value_from!(i64 => Integer);
 value_from!(u32 => Integer);
-value_from!(DateTime<Utc> => Time);
+value_from!(Timestamp => Time);
 
 #[cfg(test)]
 mod tests {

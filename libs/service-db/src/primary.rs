@@ -8,12 +8,12 @@
 //! * With several hosts, the pool asks the server before each use whether it accepts writes. An instance that
 //!   only reads would not notice a switchover otherwise.
 
-use chrono::{DateTime, Utc};
 use parking_lot::Mutex;
+use timestamp::Timestamp;
 
 /// Identifies a server by its start time. Unlike a host name, this also differs between two servers behind
 /// one proxy.
-pub(crate) type ServerId = DateTime<Utc>;
+pub(crate) type ServerId = Timestamp;
 
 /// The server behind the most recently opened writable session.
 #[derive(Debug, Default)]

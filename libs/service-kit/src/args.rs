@@ -11,10 +11,10 @@ use std::time::Duration;
 use axum::http::HeaderValue;
 use clap::builder::{FalseyValueParser, StringValueParser, TypedValueParser};
 use clap::{Arg, Command, parser::ValueSource};
+use kit_text::{Secret, input};
 
 use crate::serving::bearer;
 use crate::serving::hosts::Hosts;
-use kit_text::{Secret, input};
 
 /// Settings of every service with a database. A service sets its own defaults with `mut_arg`.
 #[derive(Debug, Clone, clap::Args)]

@@ -4,8 +4,8 @@
 //! which reserves the amount, and then either *captured* or *voided*. The `…View` types are API responses.
 //! The `…Record` types are for the audit, which cross-checks the services' databases.
 
-use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
+use timestamp::Timestamp;
 use utoipa::ToSchema;
 
 use crate::{Buyer, Card, Money, PaymentId, RefundId};
@@ -50,7 +50,7 @@ pub struct PaymentView {
     pub amount: Option<Money>,
     /// The total refunded, in minor units.
     pub refunded_minor: i64,
-    pub created_at: DateTime<Utc>,
+    pub created_at: Timestamp,
 }
 
 /// A request to refund a payment.

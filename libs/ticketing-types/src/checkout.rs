@@ -4,8 +4,8 @@
 //! payment, and then has the hold turned into tickets. The `…Record` types are for the audit, which
 //! cross-checks the services' databases.
 
-use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
+use timestamp::Timestamp;
 use utoipa::ToSchema;
 
 use crate::inventory::Ticket;
@@ -85,10 +85,10 @@ pub struct PurchaseTimings {
     pub payment_ms: f64,
     /// When inventory read the stock. Together with `written_at`, it shows which purchases overlapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub read_at: Option<DateTime<Utc>>,
+    pub read_at: Option<Timestamp>,
     /// When inventory wrote the stock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub written_at: Option<DateTime<Utc>>,
+    pub written_at: Option<Timestamp>,
     /// The number of free seats that inventory read before that write. Two purchases with the same number got
     /// the same seat, unless one was returned in between.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -123,7 +123,7 @@ pub struct PurchaseView {
     pub timings: PurchaseTimings,
     /// When checkout received the order. Only `GET /v1/purchases/{id}` includes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub created_at: Option<DateTime<Utc>>,
+    pub created_at: Option<Timestamp>,
 }
 
 /// The `reason` of a purchase that cannot continue until an operator intervenes.
@@ -155,9 +155,9 @@ pub struct PurchaseRecord {
     pub has_lower_event: bool,
     pub strategy: Strategy,
     pub payment_key: PaymentKey,
-    pub created_at: DateTime<Utc>,
+    pub created_at: Timestamp,
     /// When its state last changed.
-    pub updated_at: DateTime<Utc>,
+    pub updated_at: Timestamp,
     pub details: PurchaseDetails,
 }
 

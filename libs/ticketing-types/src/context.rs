@@ -173,9 +173,10 @@ fn traceparent_or_new(headers: &HeaderMap) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use http::Request;
     use service_core::faults::Faults;
+
+    use super::*;
 
     const FAULTS_ON: bool = true;
     const FAULTS_OFF: bool = false;

@@ -4,8 +4,8 @@
 //! The gateway plays the external card processor, and billing is its *merchant*. A `reference` is billing's
 //! payment id, which groups the operations of one payment. The *ledger* is the gateway's record of them all.
 
-use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
+use timestamp::Timestamp;
 use utoipa::ToSchema;
 
 use crate::{Card, Money, PaymentId};
@@ -78,7 +78,7 @@ pub struct LedgerEntry {
     pub reference: PaymentId,
     pub kind: EntryKind,
     pub amount: Money,
-    pub at: DateTime<Utc>,
+    pub at: Timestamp,
 }
 
 /// A batch of up to 1,000 references to look up.

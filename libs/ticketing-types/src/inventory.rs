@@ -6,8 +6,8 @@
 
 use std::ops::Not;
 
-use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
+use timestamp::Timestamp;
 use utoipa::ToSchema;
 
 use crate::{
@@ -95,7 +95,7 @@ pub struct EventView {
     /// Tickets sold beyond the capacity.
     pub oversold: i64,
     pub availability: Availability,
-    pub created_at: DateTime<Utc>,
+    pub created_at: Timestamp,
 }
 
 /// One page of events, newest first.
@@ -134,7 +134,7 @@ pub struct HoldView {
     /// The total price.
     pub amount: Money,
     /// When the hold expires and its seats are released.
-    pub expires_at: DateTime<Utc>,
+    pub expires_at: Timestamp,
     #[serde(default)]
     pub timings: SectionTimings,
 }
@@ -209,7 +209,7 @@ pub struct HoldRecord {
     pub quantity: i64,
     /// The number of tickets issued for this event.
     pub tickets: i64,
-    pub expires_at: DateTime<Utc>,
+    pub expires_at: Timestamp,
     pub strategy: Strategy,
     /// The fencing token that it was written with.
     pub fencing_token: Option<i64>,

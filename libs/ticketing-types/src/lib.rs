@@ -84,10 +84,10 @@ pub struct SectionTimings {
     pub section_ms: f64,
     /// When inventory read the stock. Together with `written_at`, it shows which requests overlapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub read_at: Option<chrono::DateTime<chrono::Utc>>,
+    pub read_at: Option<timestamp::Timestamp>,
     /// When inventory wrote the stock. Missing in the response to a retry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub written_at: Option<chrono::DateTime<chrono::Utc>>,
+    pub written_at: Option<timestamp::Timestamp>,
     /// The number of free seats from which the write was computed. Two sales with the same number sold the
     /// same seat, unless a seat was returned in between. Missing if the database computed the new number
     /// itself.

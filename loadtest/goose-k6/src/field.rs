@@ -186,7 +186,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
         Some(number * factor)
     });
 
-    // Scripts compute times such as `${10 / 3}s`, which have too many digits for `humantime`.
+    // Scripts compute times such as `${10 / 3}s`, which are no whole number of nanoseconds.
     let time = match seconds {
         Some(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         None => kit_text::input::duration(text).ok(),

@@ -24,10 +24,10 @@ pub(crate) fn describe(test: &Test, vus_max: usize) {
     }
     test.print(&format!("{}, with at most {vus_max} VUs\n", test.sources.main));
     for scenario in &test.options().scenarios {
-        let time = humantime::format_duration(scenario.duration);
+        let time = kit_text::duration_text(scenario.duration);
         let length = match scenario.iterations() {
             Some(iterations) => format!("{iterations} iterations within {time}"),
-            None => time.to_string(),
+            None => time,
         };
         test.print(&format!("  * {}: {}, {length}\n", scenario.name, scenario.executor_name));
     }

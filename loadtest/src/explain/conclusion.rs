@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use buyers::Verdict;
 use buyers::judge::{Check, EXIT_INCOMPLETE, EXIT_THRESHOLD, Kind, RunVerdict};
-use chrono::{DateTime, SubsecRound as _, Utc};
 use serde::{Deserialize, Serialize};
+use timestamp::Timestamp;
 
 use super::caveats::Caveats;
 use super::explanation::Explanation;
@@ -20,7 +20,7 @@ pub(crate) struct Conclusion {
     /// `None` while the run is in progress, and therefore also after `kill -9`.
     pub(crate) exit_status: Option<u8>,
     pub(crate) reason: String,
-    pub(crate) date: DateTime<Utc>,
+    pub(crate) date: Timestamp,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) checks: Vec<Check>,
     /// Present only for `sale` and `compare` runs that got as far as the audit.
@@ -58,7 +58,7 @@ impl Conclusion {
     }
 
     pub(crate) fn new(verdict: Verdict, exit_status: Option<u8>, reason: String, checks: Vec<Check>) -> Self {
-        let date = Utc::now().trunc_subsecs(0);
+        let date = Timestamp::now().truncate_to_second();
         Self { verdict, exit_status, reason, date, checks, explanation: None, times: Vec::new() }
     }
 

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use buyers::Record;
-use chrono::{DateTime, Utc};
 use serde::Serialize;
 use ticketing_types::Strategy;
+use timestamp::Timestamp;
 
 /// When the sales of one round read and wrote the stock.
 #[derive(Debug, Clone, Serialize)]
@@ -33,8 +33,8 @@ pub(crate) struct Sale {
 /// One sale's read and write, as the shop reported them. Sorts by read time first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct StockAccess<'a> {
-    read_at: DateTime<Utc>,
-    written_at: DateTime<Utc>,
+    read_at: Timestamp,
+    written_at: Timestamp,
     event_id: &'a str,
     /// The number of free seats that the sale read.
     available: Option<i64>,
@@ -59,8 +59,8 @@ impl Timeline {
     pub(crate) fn of(strategy: Strategy, records: &[Record]) -> Self {
         let mut accesses: Vec<_> = records.iter().filter_map(StockAccess::from_record).collect();
         accesses.sort();
-        let first_read = accesses.first().map(|access| access.read_at).unwrap_or_default();
-        let offset_ms = |time: DateTime<Utc>| (time - first_read).as_seconds_f64() * 1000.0;
+        let first_read = accesses.first().map_or(Timestamp::UNIX_EPOCH, |access| access.read_at);
+        let offset_ms = |time: Timestamp| (time - first_read).as_seconds_f64() * 1000.0;
 
         // For each event and stock value, the latest write among the sales so far that read this value.
         let mut last_writes = BTreeMap::new();
@@ -88,7 +88,7 @@ mod tests {
     fn only_sales_that_use_the_same_number_of_one_event_at_the_same_time_collide() {
         let plan = Plan::new(RunId::named("test"), Strategy::None);
         let record = |(event, available, read, written): (&str, Option<i64>, i64, i64)| {
-            let timestamp = |ms| DateTime::from_timestamp_millis(ms).expect("a time").to_rfc3339();
+            let timestamp = |ms| Timestamp::from_unix_micros(ms * 1000).expect("a time");
             let body = serde_json::json!({ "tickets": [{"id": "t-1", "event_id": event}], "timings": {
                 "total_ms": 1.0, "lock_wait_ms": 0.0, "section_ms": 1.0, "payment_ms": 0.0,
                 "read_at": timestamp(read), "written_at": timestamp(written), "available_read": available,

@@ -142,7 +142,7 @@ impl Conclusion {
     }
 
     fn day_and_time(&self) -> String {
-        self.date.format("%Y-%m-%d %H:%M:%S UTC").to_string()
+        self.date.truncate_to_second().to_string()
     }
 }
 

@@ -6,7 +6,6 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use chrono::Utc;
 use serde::de::DeserializeOwned;
 use service_core::problem::Problem;
 use service_kit::peer::Peer;
@@ -17,6 +16,7 @@ use ticketing_types::checkout::CheckoutRecords;
 use ticketing_types::gateway::{Ledger, LedgerLookup};
 use ticketing_types::inventory::InventoryRecords;
 use ticketing_types::{EventId, PaymentId, ProblemKind};
+use timestamp::Timestamp;
 use tokio::time::Instant;
 
 use crate::domain::audit::{Records, ShopAudit, evaluate};
@@ -83,7 +83,7 @@ pub(crate) async fn audit(
     search: Search,
 ) -> Result<(AuditReport, Records), Problem> {
     // Take the time first, so that a slow read makes nothing look overdue.
-    let now = Utc::now();
+    let now = Timestamp::now();
     let mut records = read(services, event_id, search).await?;
     let report = evaluate(event_id, &records, now);
     if report.verdict != Verdict::Fail {

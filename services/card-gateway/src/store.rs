@@ -9,11 +9,11 @@ mod counts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chrono::{DateTime, Utc};
 use service_db::{Batch, Db, Migrations, with_reader, with_writer};
 use sqlx::QueryBuilder;
 use ticketing_types::gateway::EntryKind;
 use ticketing_types::{Card, Currency, Money, PaymentId};
+use timestamp::Timestamp;
 
 use crate::domain::history::{Entry, History};
 
@@ -161,7 +161,7 @@ struct EntryRow {
     authorization_id: Option<String>,
     amount_minor: i64,
     currency: String,
-    at: DateTime<Utc>,
+    at: Timestamp,
 }
 
 /// All kinds, for the reverse lookup of [`kind_name`].

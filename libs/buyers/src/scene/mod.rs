@@ -14,13 +14,13 @@ mod setup;
 
 use std::time::Instant;
 
-use chrono::{DateTime, Utc};
 use lock_api::Lock;
 use serde::{Deserialize, Serialize};
 use service_core::problem::Problem;
 use ticketing_types::audit::Statement;
 use ticketing_types::stepping::Row;
 use ticketing_types::{EventId, ProblemKind};
+use timestamp::Timestamp;
 use utoipa::ToSchema;
 
 pub use self::column::Column;
@@ -51,7 +51,7 @@ pub struct Scene {
     /// Each scene has its own event.
     pub event_id: EventId,
     pub setup: Setup,
-    started_at: DateTime<Utc>,
+    started_at: Timestamp,
     #[schema(value_type = Vec<Column>)]
     pub columns: [Column; 2],
     /// Null if it could not be read.
@@ -110,7 +110,7 @@ impl Scene {
         Self {
             event_id,
             setup,
-            started_at: Utc::now(),
+            started_at: Timestamp::now(),
             columns: Default::default(),
             row: None,
             lock: if setup.has_lock() { LockState::Unknown } else { LockState::Unused },

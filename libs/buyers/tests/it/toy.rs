@@ -141,7 +141,7 @@ async fn create_event(State(state): State<AppState>, Json(event): Json<Value>) -
 
     let view = json!({"id": id, "name": event["name"], "capacity": capacity, "price": event["price"],
         "available": capacity, "held": 0, "sold": 0, "oversold": 0, "availability": "available",
-        "returned": 0, "resell_cancelled": false, "created_at": chrono::Utc::now()});
+        "returned": 0, "resell_cancelled": false, "created_at": timestamp::Timestamp::now()});
     (StatusCode::CREATED, Json(view)).into_response()
 }
 

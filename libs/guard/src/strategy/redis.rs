@@ -29,10 +29,10 @@ use parking_lot::Mutex;
 use rand::RngExt as _;
 use redis::aio::{ConnectionManager, ConnectionManagerConfig};
 use redis::{Client, RedisResult, Script};
+use service_core::retries::Attempts;
 use ticketing_types::Strategy;
 
 use super::session::{CALL_TIMEOUT, ServerResult, SessionServer};
-use service_core::retries::Attempts;
 
 // In each script, KEYS are the lock names, ARGV[1] is the holder's random id, and ARGV[2] is the TTL in ms.
 

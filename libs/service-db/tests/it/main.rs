@@ -12,6 +12,7 @@ mod recipes;
 mod servers;
 mod settings;
 mod shared_database;
+mod stored_times;
 mod support;
 mod switchover;
 mod transactions;

@@ -4,11 +4,11 @@
 
 use std::net::{SocketAddr, ToSocketAddrs as _};
 
-use chrono::{DateTime, Utc};
 use service_db::{Db, Engine, Migrations, Tx, UniqueIndex, with_reader, with_tx};
 use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator, types::Json};
 use sqlx_postgres::PgConnection;
 use testkit::TestDb;
+use timestamp::Timestamp;
 use uuid::Uuid;
 
 /// The size of an instance's write pool on PostgreSQL.
@@ -70,7 +70,7 @@ pub(crate) struct NewAccount {
     pub(crate) number: i64,
     /// Whether [`GUARDED_NUMBER_INDEX`] covers this row.
     pub(crate) guarded: bool,
-    pub(crate) opened_at: DateTime<Utc>,
+    pub(crate) opened_at: Timestamp,
     pub(crate) note: Option<Json<Vec<String>>>,
 }
 

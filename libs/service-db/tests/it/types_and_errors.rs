@@ -2,16 +2,14 @@
 
 use futures::future::join_all;
 use service_db::{Db, is_retryable, problem, with_reader, with_writer};
-use sqlx::types::{
-    Json,
-    chrono::{DateTime, Utc},
-};
+use sqlx::types::Json;
+use timestamp::Timestamp;
 use uuid::Uuid;
 
 use crate::support::{GUARDED_NUMBER_INDEX, MIGRATIONS, NewAccount, PRIMARY_KEY, connect};
 
 /// The columns `account_id`, `guarded`, `opened_at` and `note`.
-type Row = (Uuid, bool, DateTime<Utc>, Option<Json<Vec<String>>>);
+type Row = (Uuid, bool, Timestamp, Option<Json<Vec<String>>>);
 
 testkit::for_each_engine! {
     async fn uuids_times_booleans_and_json_round_trip(database: testkit::TestDb) {

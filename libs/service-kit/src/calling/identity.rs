@@ -14,9 +14,9 @@ use axum::routing::{MethodRouter, get};
 use axum::{Extension, Json};
 use http::{HeaderMap, HeaderName, StatusCode};
 use serde::{Deserialize, Serialize};
+use service_core::problem::Problem;
 
 use crate::starting::shutdown;
-use service_core::problem::Problem;
 
 pub(crate) const PATH: &str = "/instance";
 /// The request header with the id of the process for which the request is meant.

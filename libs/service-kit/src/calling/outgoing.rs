@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 use axum::{Router, body::Body};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, header};
+use kit_host::reserved_port;
 use parking_lot::RwLock;
 use tokio::runtime::Handle;
 use tokio_util::{
@@ -20,7 +21,6 @@ use tower::ServiceExt as _;
 use crate::connecting::client::causes;
 use crate::connecting::response_body;
 use crate::connecting::response_body::BodyError;
-use kit_host::reserved_port;
 
 /// The services of this process, by base URL.
 static LOCAL_SERVICES: RwLock<BTreeMap<String, LocalService>> = RwLock::new(BTreeMap::new());

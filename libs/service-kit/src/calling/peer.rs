@@ -22,13 +22,13 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use service_core::problem::{Failure, Problem};
+use service_core::retries::Attempts;
 
 use crate::calling::header_check::HeaderCheck;
 use crate::calling::instances::{Instances, chosen_index, is_dns_url};
 use crate::calling::outgoing::{NoResponse, Outgoing};
 use crate::observing::traces;
-use service_core::problem::{Failure, Problem};
-use service_core::retries::Attempts;
 
 /// The retry delay if the service did not specify one.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);

@@ -20,13 +20,13 @@ use axum::{
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
+use service_core::problem::Problem;
 use tokio::{sync::oneshot, time::timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::calling::peer::Peer;
 use crate::calling::readiness::{CHECK_TIMEOUT, STOPPING};
 use crate::starting::shutdown;
-use service_core::problem::Problem;
 
 /// The total time limit for a check that continues in the background.
 const BACKGROUND_CHECK_TIMEOUT: Duration = Duration::from_secs(30);

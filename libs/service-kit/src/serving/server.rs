@@ -36,7 +36,11 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
+use kit_host::reserved_port;
+use kit_host::reserved_port::listen;
 use parking_lot::Mutex;
+use service_core::problem;
+use service_core::problem::Problem;
 use tokio::{
     io::AsyncWriteExt as _,
     net::{TcpListener, TcpStream},
@@ -51,10 +55,6 @@ use crate::calling::outgoing::LocalRegistration;
 use crate::serving::connection_slots::{Slot, Slots};
 use crate::serving::hosts::{Hosts, rejection_response};
 use crate::starting::limits;
-use kit_host::reserved_port;
-use kit_host::reserved_port::listen;
-use service_core::problem;
-use service_core::problem::Problem;
 
 /// How long requests in progress may continue after a shutdown has begun.
 pub const DRAIN: Duration = Duration::from_secs(4);

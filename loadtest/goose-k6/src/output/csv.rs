@@ -4,7 +4,7 @@
 use std::io::Write as _;
 use std::str::FromStr;
 
-use chrono::SecondsFormat;
+use time::format_description::well_known::Rfc3339;
 
 use super::Batch;
 
@@ -20,7 +20,8 @@ pub(super) enum TimeFormat {
     UnixMilli,
     UnixMicro,
     UnixNano,
-    Rfc3339(SecondsFormat),
+    Rfc3339,
+    Rfc3339Nano,
 }
 
 impl FromStr for TimeFormat {
@@ -32,8 +33,8 @@ impl FromStr for TimeFormat {
             "unix_milli" => Self::UnixMilli,
             "unix_micro" => Self::UnixMicro,
             "unix_nano" => Self::UnixNano,
-            "rfc3339" => Self::Rfc3339(SecondsFormat::Secs),
-            "rfc3339_nano" => Self::Rfc3339(SecondsFormat::Nanos),
+            "rfc3339" => Self::Rfc3339,
+            "rfc3339_nano" => Self::Rfc3339Nano,
             _ => {
                 let known = "unix, unix_milli, unix_micro, unix_nano, rfc3339 or rfc3339_nano";
                 return Err(format!("`{name:.40}` is not a time format of csv: use {known}"));
@@ -62,11 +63,12 @@ impl Csv {
     /// Appends one row for each sample of the batch.
     pub(super) fn write(&self, Batch { time, samples, tags }: &Batch, buffer: &mut Vec<u8>) {
         let time = match self.time_format {
-            TimeFormat::Unix => time.timestamp().to_string(),
-            TimeFormat::UnixMilli => time.timestamp_millis().to_string(),
-            TimeFormat::UnixMicro => time.timestamp_micros().to_string(),
-            TimeFormat::UnixNano => time.timestamp_nanos_opt().unwrap_or_default().to_string(),
-            TimeFormat::Rfc3339(digits) => time.to_rfc3339_opts(digits, true),
+            TimeFormat::Unix => time.unix_timestamp().to_string(),
+            TimeFormat::UnixMilli => (time.unix_timestamp_nanos() / 1_000_000).to_string(),
+            TimeFormat::UnixMicro => (time.unix_timestamp_nanos() / 1000).to_string(),
+            TimeFormat::UnixNano => time.unix_timestamp_nanos().to_string(),
+            TimeFormat::Rfc3339 => time.truncate_to_second().format(&Rfc3339).unwrap_or_default(),
+            TimeFormat::Rfc3339Nano => time.format(&Rfc3339).unwrap_or_default(),
         };
         let tag_cells = self.tag_cells(tags);
 

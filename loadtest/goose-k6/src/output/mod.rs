@@ -9,8 +9,8 @@ mod file;
 mod json;
 mod spec;
 
-use chrono::{DateTime, FixedOffset, Local, Utc};
 use serde_json::Value;
+use time::{OffsetDateTime, UtcOffset};
 
 pub(crate) use self::destination::Destination;
 use self::file::File;
@@ -42,7 +42,7 @@ pub(crate) struct Outputs {
     /// Disabled HTTP tags are never added.
     hidden_tags: Vec<&'static str>,
     /// The local UTC offset, because k6 writes local times. Only [`Outputs::start`] sets it.
-    utc_offset: Option<FixedOffset>,
+    utc_offset: Option<UtcOffset>,
 }
 
 enum Format {
@@ -52,7 +52,7 @@ enum Format {
 
 /// Samples that have the same time and the same tags.
 struct Batch<'a> {
-    time: DateTime<FixedOffset>,
+    time: OffsetDateTime,
     /// Metric id, metric name and value.
     samples: &'a [(usize, &'a str, f64)],
     /// Sorted by name, without duplicates.
@@ -79,7 +79,8 @@ impl Outputs {
         let hidden_tags = ["check", "group", "scenario"]
             .into_iter()
             .filter(|tag| !system_tags.iter().any(|enabled| enabled == tag));
-        Ok(Self { files, hidden_tags: hidden_tags.collect(), utc_offset: Some(*Local::now().offset()) })
+        let utc_offset = UtcOffset::current_local_offset().unwrap_or(UtcOffset::UTC);
+        Ok(Self { files, hidden_tags: hidden_tags.collect(), utc_offset: Some(utc_offset) })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -102,7 +103,7 @@ impl Outputs {
         tags.sort_by_key(|&(name, _)| name);
         tags.dedup_by_key(|(name, _)| *name);
 
-        let batch = Batch { time: Utc::now().with_timezone(&utc_offset), samples, tags: &tags };
+        let batch = Batch { time: OffsetDateTime::now_utc().to_offset(utc_offset), samples, tags: &tags };
         for (format, file) in &mut self.files {
             match format {
                 Format::Json(json) => json.write(&batch, &describe, file.buffer()),

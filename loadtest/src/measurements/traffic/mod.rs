@@ -174,7 +174,7 @@ pub(crate) fn seconds(rate: u32, is_quick: bool) -> u32 {
 fn race_ms(arrivals: &[Duration], records: &[Record]) -> Option<f64> {
     let sale = |record: &Record| {
         let timings = record.response.timings?;
-        let written = timings.written_at?.timestamp_micros() as f64 / 1000.0;
+        let written = timings.written_at?.unix_micros() as f64 / 1000.0;
         let arrived = arrivals[record.index as usize].as_secs_f64() * 1000.0;
         Some(race_window::Sale { arrived, entered: written - timings.section_ms, written })
     };

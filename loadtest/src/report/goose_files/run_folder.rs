@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use goose::config::{GooseConfiguration, RUN_FOLDER};
 use goose::logger::GooseLogFormat;
+use time::OffsetDateTime;
+use time::macros::format_description;
 
 use super::inputs::logs;
 
@@ -26,7 +28,11 @@ pub(super) fn is_wanted(config: &GooseConfiguration) -> bool {
 
 /// Creates the folder, and puts its paths into the options.
 pub(super) fn create(config: &mut GooseConfiguration) -> anyhow::Result<()> {
-    let timestamped_name = || chrono::Local::now().format("goose-runs/%Y%m%d-%H%M%S").to_string();
+    let timestamped_name = || {
+        let now = OffsetDateTime::now_local().unwrap_or_else(|_| OffsetDateTime::now_utc());
+        now.format(format_description!("goose-runs/[year][month][day]-[hour][minute][second]"))
+            .unwrap_or_default()
+    };
     let preferred = config.output_dir.take().filter(|name| !name.is_empty()).unwrap_or_else(timestamped_name);
     let folder = create_unused_folder(Path::new(&preferred))
         .with_context(|| format!("cannot write reports to {preferred}"))?;

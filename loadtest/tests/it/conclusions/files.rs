@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Stdio;
 
-use chrono::{SubsecRound as _, Utc};
+use timestamp::Timestamp;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::{
@@ -41,7 +41,7 @@ async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
     let (status, _) = loadtest(&format!("{COMPARE} --target {}", toy.base()), dir.path()).await;
     assert_eq!(status, Some(exit::OK));
 
-    let started_at = Utc::now().trunc_subsecs(0);
+    let started_at = Timestamp::now().truncate_to_second();
     let (status, _) = loadtest(&format!("{COMPARE} --target {closed_url}"), dir.path()).await;
     assert_eq!(status, Some(exit::ERROR));
     assert!(read_json(dir.path(), "report.json").get("experiments").is_none(), "the old figures are gone");

@@ -9,8 +9,8 @@ mod generated;
 use std::io::Read as _;
 use std::path::Path;
 
-use chrono::{DateTime, NaiveDateTime, Utc};
 use serde_json::Value;
+use timestamp::Timestamp;
 
 /// Two buyers for one seat.
 const SALE: &str = "sale --users 2 --iterations 1 --events 1 --capacity 1";
@@ -41,7 +41,7 @@ const SCRIPT: &str = "import http from 'k6/http'; import { Trend } from 'k6/metr
 struct ReportedResult {
     verdict: String,
     status: Option<i32>,
-    date: DateTime<Utc>,
+    date: Timestamp,
     checks: Vec<Check>,
 }
 
@@ -66,7 +66,7 @@ impl ReportedResult {
         let (verdict, status) = headline.split_once(", exit status ").unwrap_or((&headline, ""));
         let before_zone = rest.split_once(" UTC").unwrap().0;
         let date_start = before_zone.len() - "YYYY-MM-DD hh:mm:ss".len();
-        let date = NaiveDateTime::parse_from_str(&before_zone[date_start..], "%F %T").unwrap();
+        let date: Timestamp = format!("{}Z", &before_zone[date_start..]).parse().unwrap();
 
         let mut checks =
             if name.ends_with(".md") { parse_markdown_checks(&text) } else { parse_html_checks(&text) };
@@ -76,7 +76,7 @@ impl ReportedResult {
                 check.rule = format!("audit ({strategy})");
             }
         }
-        Self { verdict: verdict.to_owned(), status: status.parse().ok(), date: date.and_utc(), checks }
+        Self { verdict: verdict.to_owned(), status: status.parse().ok(), date, checks }
     }
 
     fn from_json(report: &Value) -> Self {

@@ -130,7 +130,7 @@ fn is_measured(metric: &str) -> bool {
 /// Masks what differs between runs in the `data` of a JSON line.
 fn normalize_json(metric: &str, data: &mut Value) {
     if let Some(time) = data.get_mut("time") {
-        let is_valid = chrono::DateTime::parse_from_rfc3339(time.as_str().unwrap()).is_ok();
+        let is_valid = time.as_str().unwrap().parse::<timestamp::Timestamp>().is_ok();
         *time = is_valid.into();
         let value = data["value"].as_f64().unwrap();
         data["value"] = if is_measured(metric) { json!("measured") } else { json!(value) };

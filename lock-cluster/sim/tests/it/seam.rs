@@ -45,7 +45,7 @@ fn the_simulated_code_uses_only_its_runtime() {
 /// A wall clock that jumps cannot affect a session if only a restore reads it, to choose a token floor.
 #[test]
 fn only_a_restore_reads_the_wall_clock() {
-    let clocks = ["SystemTime", "Utc::now", "Local::now"];
+    let clocks = ["SystemTime", "Timestamp::now", "DateTime::now"];
     assert_sources_avoid(
         &clocks,
         &["core/src", "api/src", "node/src", "client/src"],

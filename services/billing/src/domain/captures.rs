@@ -4,9 +4,9 @@
 //! Only successful captures are handled here. The response omits the other payments, and the client learns
 //! why by capturing each one individually (`payments.rs`).
 
-use chrono::Utc;
 use ticketing_types::gateway::{Captures, LedgerEntry};
 use ticketing_types::{CallContext, PaymentId, PaymentKey};
+use timestamp::Timestamp;
 
 use super::calls::capture_body;
 use super::error::PaymentError;
@@ -56,7 +56,7 @@ impl Payments {
         let captured: Vec<_> = entries.into_iter().map(|entry| entry.reference).collect();
         let not_captured: Vec<_> = claimed.into_iter().filter(|id| !captured.contains(id)).collect();
         self.store.mark_captured(&captured).await?;
-        self.store.set_lease_expiry(&not_captured, Utc::now()).await?;
+        self.store.set_lease_expiry(&not_captured, Timestamp::now()).await?;
 
         // An injected error replaces only the response. The recorded result stays.
         injected_fault?;

@@ -2,10 +2,10 @@
 //!
 //! This file also handles the errors of that section, so that the section shows only the race.
 
-use chrono::{SubsecRound as _, Utc};
 use guard::fence;
 use service_db::is_outcome_unknown;
 use ticketing_types::Money;
+use timestamp::Timestamp;
 use uuid::Uuid;
 
 use super::begin::BeginOutcome;
@@ -67,7 +67,7 @@ impl Request {
             refunded_minor: 0,
             version: 0,
             claimed_until: None,
-            created_at: Utc::now().trunc_subsecs(3),
+            created_at: Timestamp::now().truncate_to_millisecond(),
         }
     }
 }

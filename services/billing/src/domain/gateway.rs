@@ -9,13 +9,13 @@
 
 use std::time::{Duration, Instant};
 
-use chrono::Utc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use service_core::retries::Attempts;
 use service_kit::peer::CallError;
 use ticketing_types::gateway::LedgerEntry;
 use ticketing_types::{CallContext, PaymentId, ProblemKind};
+use timestamp::Timestamp;
 
 use super::error::PaymentError;
 use super::{Payments, lease};
@@ -134,7 +134,7 @@ impl Payments {
     /// Extends the leases to cover an attempt with this timeout. They already cover a short one.
     async fn extend_leases_for(&self, timeout: Duration, leased_ids: &[PaymentId]) -> sqlx::Result<()> {
         if timeout > SHORT_TIMEOUT {
-            self.store.extend_leases(leased_ids, Utc::now() + timeout + LEASE_MARGIN).await?;
+            self.store.extend_leases(leased_ids, Timestamp::now() + timeout + LEASE_MARGIN).await?;
         }
         Ok(())
     }

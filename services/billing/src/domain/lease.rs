@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
+use timestamp::Timestamp;
 
 /// The duration of a new lease. It exceeds all short attempts of a gateway call together.
 const TTL: Duration = Duration::from_secs(6);
@@ -13,13 +13,13 @@ const TTL: Duration = Duration::from_secs(6);
 pub(super) const ATTEMPT_TIMEOUT_MAX: Duration = Duration::from_secs(15);
 
 /// Returns the expiry of a lease that starts now.
-pub(super) fn new_expiry() -> DateTime<Utc> {
-    Utc::now() + TTL
+pub(super) fn new_expiry() -> Timestamp {
+    Timestamp::now() + TTL
 }
 
 /// Whether a lease is still held. If the clock was set back, `expiry` can be hours away.
 /// No real lease is that long, so it counts as expired.
-pub(super) fn is_valid(expiry: DateTime<Utc>, now: DateTime<Utc>) -> bool {
+pub(super) fn is_valid(expiry: Timestamp, now: Timestamp) -> bool {
     let latest_plausible_expiry = now + TTL + ATTEMPT_TIMEOUT_MAX;
     now < expiry && expiry <= latest_plausible_expiry
 }

@@ -16,9 +16,9 @@
 //! `authorizing`, `capturing` and `voiding` are written before the gateway is called, and mean that the
 //! outcome is unknown. A client's retry or the reconciler then repeats the call.
 
-use chrono::{DateTime, Utc};
 use ticketing_types::billing::{AuthorizePayment, PaymentStatus, PaymentView};
 use ticketing_types::{Buyer, Card, Currency, Money, PaymentId};
+use timestamp::Timestamp;
 
 use super::error::PaymentError;
 use super::lease;
@@ -81,8 +81,8 @@ pub(crate) struct Payment {
     /// Lets an update detect that the row has changed since it was read.
     pub(crate) version: i64,
     /// The lease expiry. Until then, a task may be calling the gateway for this row.
-    pub(crate) claimed_until: Option<DateTime<Utc>>,
-    pub(crate) created_at: DateTime<Utc>,
+    pub(crate) claimed_until: Option<Timestamp>,
+    pub(crate) created_at: Timestamp,
 }
 
 impl Payment {
@@ -148,7 +148,7 @@ pub(crate) enum Next {
 
 impl Operation {
     /// Decides what to do with a payment that has these rows.
-    pub(crate) fn next(&self, rows: &[Payment], now: DateTime<Utc>) -> Result<Next, PaymentError> {
+    pub(crate) fn next(&self, rows: &[Payment], now: Timestamp) -> Result<Next, PaymentError> {
         use Operation::{Authorize, Capture, Reconcile, Void};
         use Status::{Authorized, Authorizing, Captured, Capturing, Declined, Voided, Voiding};
 
@@ -210,7 +210,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    const NOW: DateTime<Utc> = DateTime::UNIX_EPOCH;
+    const NOW: Timestamp = Timestamp::UNIX_EPOCH;
     pub(crate) const ALL_STATUSES: [Status; 7] = [
         Status::Authorizing,
         Status::Authorized,
@@ -246,7 +246,7 @@ pub(crate) mod tests {
     }
 
     /// Returns a short label for the decision, to keep the table below readable.
-    fn label(operation: &Operation, rows: &[Payment], now: DateTime<Utc>) -> &'static str {
+    fn label(operation: &Operation, rows: &[Payment], now: Timestamp) -> &'static str {
         match operation.next(rows, now) {
             Ok(Next::Respond(_)) => "respond",
             Ok(Next::Create) => "create",

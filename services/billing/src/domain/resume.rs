@@ -3,7 +3,7 @@
 //! Retries, voids and the reconciler do not know the payment's status. So they read it, and
 //! [`Operation::next`] decides what to do.
 
-use chrono::Utc;
+use timestamp::Timestamp;
 
 use super::CRITICAL_SECTION;
 use super::begin::BeginOutcome;
@@ -19,7 +19,7 @@ impl Request {
         let rows = self.payments.store.find(&self.id).await?;
 
         // 2. Decide, and write the decision.
-        let row = match self.operation.next(&rows, Utc::now())? {
+        let row = match self.operation.next(&rows, Timestamp::now())? {
             Next::Respond(row) => return Ok(Executed::Before(row)),
             Next::Create => match self.create_row().await? {
                 BeginOutcome::Saved(row) => row,

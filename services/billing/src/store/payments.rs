@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use chrono::{DateTime, Utc};
 use guard::{WriteRule, fence};
 use service_db::{Db, NewRow, with_reader, with_writer};
 use sqlx::{Database, Encode, QueryBuilder, Type};
 use ticketing_types::{Buyer, Card, Currency, PaymentId};
+use timestamp::Timestamp;
 
 use super::Store;
 use crate::domain::payment::{Payment, Status};
@@ -36,7 +36,7 @@ impl Store {
             .set("status", if payment.status == Status::Voiding { "voiding" } else { "authorizing" })
             .set("claimed_until", payment.claimed_until)
             .set("created_at", payment.created_at)
-            .set("updated_at", Utc::now());
+            .set("updated_at", Timestamp::now());
         let write = fence::write(&self.db, id, rule, attempt_id, row).await?;
         if write == fence::Write::Rejected {
             fence::log_if_stale(&self.db, id, rule, payment.buyer.as_ref().map(Buyer::as_str)).await;
@@ -49,11 +49,12 @@ impl Store {
     pub(crate) async fn claim_captures(
         &self,
         payment_ids: &[PaymentId],
-        claimed_until: DateTime<Utc>,
+        claimed_until: Timestamp,
     ) -> sqlx::Result<Vec<Payment>> {
         with_writer!(self.db, c => {
             let mut sql = QueryBuilder::new("update payment set status = 'capturing', claimed_until = ");
-            sql.push_bind(claimed_until).push(", version = version + 1, updated_at = ").push_bind(Utc::now());
+            sql.push_bind(claimed_until);
+            sql.push(", version = version + 1, updated_at = ").push_bind(Timestamp::now());
             sql.push(
                 " where status = 'authorized' and not exists (select 1 from payment as other \
                  where other.payment_id = payment.payment_id and other.attempt_id <> payment.attempt_id)",
@@ -67,7 +68,7 @@ impl Store {
     pub(crate) async fn set_lease_expiry(
         &self,
         payment_ids: &[PaymentId],
-        until: DateTime<Utc>,
+        until: Timestamp,
     ) -> sqlx::Result<()> {
         set_lease_expiry(&self.db, payment_ids, until).await
     }
@@ -77,7 +78,7 @@ impl Store {
     pub(crate) async fn extend_leases(
         &self,
         payment_ids: &[PaymentId],
-        until: DateTime<Utc>,
+        until: Timestamp,
     ) -> sqlx::Result<()> {
         self.extensions.write(LeaseExtension { payment_ids: payment_ids.to_vec(), until }).await
     }
@@ -89,7 +90,7 @@ impl Store {
                 "update payment set status = 'captured', captured_minor = amount_minor, \
                 claimed_until = null, version = version + 1, updated_at = ",
             );
-            sql.push_bind(Utc::now()).push(" where status = 'capturing'");
+            sql.push_bind(Timestamp::now()).push(" where status = 'capturing'");
             push_id_filter(&mut sql, payment_ids);
             sql.build().execute(c).await.map(|_| ())
         })
@@ -105,7 +106,7 @@ impl Store {
     /// presumably stopped.
     pub(crate) async fn unfinished_payments(
         &self,
-        recent: &Range<DateTime<Utc>>,
+        recent: &Range<Timestamp>,
         limit: i64,
     ) -> sqlx::Result<Vec<Payment>> {
         const SQL: &str = "select * from payment \
@@ -128,7 +129,7 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
             claimed_until = new_claim, updated_at = changed_at, version = version + 1
         from change
         where attempt_id = change.id and version = version_read";
-    let now = &Utc::now();
+    let now = &Timestamp::now();
 
     // If several requests have read the same version of a row, only the first one's update is sent.
     let mut seen = BTreeSet::new();
@@ -184,7 +185,7 @@ where
 #[derive(Debug)]
 pub(super) struct LeaseExtension {
     payment_ids: Vec<PaymentId>,
-    until: DateTime<Utc>,
+    until: Timestamp,
 }
 
 /// Extends every lease in the batch to the latest requested expiry. The expiries are nearly identical.
@@ -197,7 +198,7 @@ pub(super) async fn extend(db: &Db, extensions: &[LeaseExtension]) -> sqlx::Resu
     Ok(vec![(); extensions.len()])
 }
 
-async fn set_lease_expiry(db: &Db, payment_ids: &[PaymentId], until: DateTime<Utc>) -> sqlx::Result<()> {
+async fn set_lease_expiry(db: &Db, payment_ids: &[PaymentId], until: Timestamp) -> sqlx::Result<()> {
     if payment_ids.is_empty() {
         return Ok(());
     }
@@ -211,7 +212,7 @@ async fn set_lease_expiry(db: &Db, payment_ids: &[PaymentId], until: DateTime<Ut
 
 #[cfg(test)]
 mod tests {
-    use chrono::TimeDelta;
+    use std::time::Duration;
     use testkit::{EXPLAIN_PREPARED, looks_up_by};
     use ticketing_types::billing::RefundPayment;
     use ticketing_types::{Money, RefundId};
@@ -255,22 +256,23 @@ mod tests {
 
             // The scan runs a day later, at once, and after the clock was set back.
             let unfinished = ["Authorizing", "Capturing", "Voiding", "pending"];
-            for (hours, expected) in [(24, &unfinished[..]), (0, &[]), (-24, &unfinished)] {
-                let now = Utc::now() + TimeDelta::hours(hours);
-                let recent = now - TimeDelta::hours(1)..now + TimeDelta::hours(1);
+            let (today, day) = (Timestamp::now(), Duration::from_hours(24));
+            let scans = [(today + day, &unfinished[..]), (today, &[]), (today - day, &unfinished)];
+            for (now, expected) in scans {
+                let recent = now - Duration::from_hours(1)..now + Duration::from_hours(1);
                 let payments = store.unfinished_payments(&recent, 10).await.unwrap();
                 let refunds = store.pending_refunds(&recent, &recent, 10).await.unwrap();
 
                 let mut found: Vec<_> = payments.iter().map(|payment| payment.attempt_id.as_str()).collect();
                 found.extend(refunds.iter().map(|refund| refund.refund_id.as_str()));
                 found.sort_unstable();
-                assert_eq!(found, expected, "the calls to repeat after {hours} hours");
+                assert_eq!(found, expected, "the calls to repeat at {now}");
             }
         }
 
         async fn a_batch_extends_held_leases_but_not_released_ones(db: testkit::TestDb) {
             let db = Db::connect(db.url(), MIGRATIONS).await.unwrap();
-            let at = |second| DateTime::from_timestamp(second, 0).unwrap();
+            let at = |second| Timestamp::UNIX_EPOCH + Duration::from_secs(second);
             let mut extensions = Vec::new();
             // The payment id, its current lease expiry, and the requested expiry.
             let leases = [("a", Some(at(1)), at(5)), ("b", Some(at(1)), at(7)), ("c", None, at(6))];
@@ -285,7 +287,7 @@ mod tests {
             extend(&db, &extensions).await.unwrap();
 
             // Both held leases get the latest expiry of the batch.
-            let expiries: Vec<Option<DateTime<Utc>>> = with_writer!(db, c => {
+            let expiries: Vec<Option<Timestamp>> = with_writer!(db, c => {
                 sqlx::query_scalar("select claimed_until from payment order by payment_id").fetch_all(c).await
             })
             .unwrap();

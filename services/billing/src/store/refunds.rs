@@ -5,11 +5,11 @@
 
 use std::ops::Range;
 
-use chrono::{DateTime, Utc};
 use service_db::{Tx, with_reader, with_tx, with_writer};
 use ticketing_types::billing::RefundPayment;
 use ticketing_types::gateway::LedgerEntry;
 use ticketing_types::{Currency, Money, PaymentId, RefundId};
+use timestamp::Timestamp;
 
 use super::Store;
 use crate::domain::payment::{Payment, Status};
@@ -178,7 +178,7 @@ impl Store {
                 .bind(&refund.refund_id)
                 .bind(status)
                 .bind(gateway_entry_id)
-                .bind(Utc::now())
+                .bind(Timestamp::now())
                 .bind(refund.amount.amount_minor())
                 .execute(c)
                 .await
@@ -190,7 +190,7 @@ impl Store {
                 with_tx!(tx, c => sqlx::query(FREE_AMOUNT)
                     .bind(&refund.attempt_id)
                     .bind(refund.amount.amount_minor())
-                    .bind(Utc::now())
+                    .bind(Timestamp::now())
                     .execute(c)
                     .await
                     .map(|_| ())
@@ -205,8 +205,8 @@ impl Store {
     /// `postponed`.
     pub(crate) async fn pending_refunds(
         &self,
-        recent: &Range<DateTime<Utc>>,
-        postponed: &Range<DateTime<Utc>>,
+        recent: &Range<Timestamp>,
+        postponed: &Range<Timestamp>,
         limit: i64,
     ) -> sqlx::Result<Vec<Refund>> {
         const SQL: &str = "select * from refund where status = 'pending' and updated_at not between $1 \
@@ -220,11 +220,7 @@ impl Store {
 
     /// Counts a failed attempt, and schedules the next. If two workers do this at once, the second changes
     /// nothing.
-    pub(crate) async fn postpone_refund(
-        &self,
-        refund: &Refund,
-        next_try_at: DateTime<Utc>,
-    ) -> sqlx::Result<()> {
+    pub(crate) async fn postpone_refund(&self, refund: &Refund, next_try_at: Timestamp) -> sqlx::Result<()> {
         const SQL: &str = "update refund set tries = tries + 1, next_try_at = $4 \
             where payment_id = $1 and refund_id = $2 and status = 'pending' and tries = $3";
         with_writer!(self.db, c => sqlx::query(SQL)
@@ -243,7 +239,7 @@ impl Store {
 async fn lock(tx: &mut Tx, attempt_id: &str) -> sqlx::Result<Payment> {
     const SQL: &str =
         "update payment set version = version + 1, updated_at = $2 where attempt_id = $1 returning *";
-    with_tx!(tx, c => sqlx::query_as(SQL).bind(attempt_id).bind(Utc::now()).fetch_one(c).await)
+    with_tx!(tx, c => sqlx::query_as(SQL).bind(attempt_id).bind(Timestamp::now()).fetch_one(c).await)
 }
 
 /// Writes a refund, and adds its amount to the row of its payment.
@@ -268,7 +264,7 @@ async fn insert(tx: &mut Tx, refund: &Refund, gateway_entry_id: Option<&str>) ->
         .bind(refund.refundable_minor)
         .bind(refund.status)
         .bind(gateway_entry_id)
-        .bind(Utc::now())
+        .bind(Timestamp::now())
         .execute(c)
         .await
         .map(|_| ())

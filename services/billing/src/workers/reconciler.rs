@@ -10,10 +10,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
 use service_core::retries::backoff_after;
 use service_kit::tasks::repeat;
 use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
+use timestamp::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use crate::domain::error::PaymentError;
@@ -43,7 +43,7 @@ impl Reconciler {
     async fn scan(&self) -> Result<(), PaymentError> {
         // Skip recently written rows, whose requests may still be running. The range has an upper bound
         // because a timestamp far in the future means that the clock was set back. Such a row is stale too.
-        let recent = (Utc::now() - self.stale_after)..(Utc::now() + self.stale_after);
+        let recent = (Timestamp::now() - self.stale_after)..(Timestamp::now() + self.stale_after);
 
         let payments_result = self.reconcile_payments(&recent).await;
         // Reconcile the refunds even if a payment has failed.
@@ -52,7 +52,7 @@ impl Reconciler {
     }
 
     /// Repeats the pending call of each stale payment.
-    async fn reconcile_payments(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
+    async fn reconcile_payments(&self, recent: &Range<Timestamp>) -> Result<(), PaymentError> {
         for row in self.payments.store.unfinished_payments(recent, BATCH_MAX).await? {
             // The row exists, so no lock is needed.
             let terms = Terms {
@@ -72,10 +72,10 @@ impl Reconciler {
 
     /// Resends each stale refund that is due. The first one that the gateway leaves unresolved is postponed,
     /// and ends the scan.
-    async fn reconcile_refunds(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
+    async fn reconcile_refunds(&self, recent: &Range<Timestamp>) -> Result<(), PaymentError> {
         // Skip refunds whose next attempt is in this range. No backoff ends later than that, unless the clock
         // was set back.
-        let postponed = Utc::now()..recent.end + BACKOFF_MAX;
+        let postponed = Timestamp::now()..recent.end + BACKOFF_MAX;
         for refund in self.payments.store.pending_refunds(recent, &postponed, BATCH_MAX).await? {
             match self.payments.send_refund(&CallContext::default(), refund.clone()).await {
                 Err(
@@ -85,7 +85,7 @@ impl Reconciler {
                 ) => {
                     let failures = refund.tries.unsigned_abs() + 1;
                     let backoff = backoff_after(failures, self.stale_after, BACKOFF_MAX);
-                    self.payments.store.postpone_refund(&refund, Utc::now() + backoff).await?;
+                    self.payments.store.postpone_refund(&refund, Timestamp::now() + backoff).await?;
                     return Err(error);
                 }
                 Err(error @ PaymentError::Database(_)) => return Err(error),

@@ -6,9 +6,9 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use axum::response::sse::Event;
-use chrono::Utc;
 use serde::Serialize;
 use service_kit::tasks::repeat;
+use timestamp::Timestamp;
 use tokio::sync::Mutex;
 
 use crate::stage::state::Stage;
@@ -55,7 +55,7 @@ pub(crate) fn changes(stage: &Stage, sent: &mut LastSent) -> Vec<Event> {
         ("topology", Some(to_json(&*stage.app.topology.borrow()))),
         ("locks", Some(to_json(&*stage.app.locks.borrow()))),
         // Changes every second. It tells a page that the two messages above are up to date.
-        ("alive", Some(to_json(&Utc::now().timestamp()))),
+        ("alive", Some(to_json(&Timestamp::now().unix_seconds()))),
         // Must precede `cleared`, on which the page resets its menus unless it has a scene.
         ("scene", Some(to_json(&stage.scenes.view()))),
         ("cleared", Some(to_json(&*stage.cleared_at.borrow()))),

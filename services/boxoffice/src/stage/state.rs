@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use axum::response::sse::Event;
 use buyers::Shop;
-use chrono::{DateTime, Utc};
 use parking_lot::{Mutex, MutexGuard};
 use service_kit::connection_slots::Slots;
+use timestamp::Timestamp;
 use tokio::sync::{broadcast, watch};
 
 use super::domain::audience::Audience;
@@ -50,7 +50,7 @@ pub(crate) struct Inner {
     /// The audience's phones, and their poll.
     audience: Mutex<Audience>,
     /// When the presenter last cleared the stage.
-    pub(super) cleared_at: watch::Sender<Option<DateTime<Utc>>>,
+    pub(super) cleared_at: watch::Sender<Option<Timestamp>>,
     pub(super) pages: Pages,
     /// Which page has injected which fault.
     pub(super) page_faults: PageFaults,

@@ -30,7 +30,7 @@ fn purchase_details() -> Value {
 
 /// The one purchase that the stubs agree about.
 pub(crate) fn purchase(status: &str) -> Value {
-    let now = chrono::Utc::now();
+    let now = timestamp::Timestamp::now();
     json!({
         "id": "p-1",
         "buyer": "alice",

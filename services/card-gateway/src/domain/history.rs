@@ -1,8 +1,8 @@
 //! The ledger entries of one *reference* (the merchant's payment id), and the state that follows from them.
 
-use chrono::{DateTime, Utc};
 use ticketing_types::gateway::{EntryKind, EntryRecord, LedgerEntry, LedgerTotals};
 use ticketing_types::{Card, Money, PaymentId};
+use timestamp::Timestamp;
 
 /// The ledger's record of one executed call. Entries are never changed.
 #[derive(Debug, Clone, PartialEq)]
@@ -16,7 +16,7 @@ pub(crate) struct Entry {
     /// The authorization that a capture or void applies to. A void without one closes the whole reference.
     pub(crate) authorization_id: Option<String>,
     pub(crate) amount: Money,
-    pub(crate) at: DateTime<Utc>,
+    pub(crate) at: Timestamp,
 }
 
 impl From<Entry> for LedgerEntry {

@@ -8,9 +8,9 @@
 //! duplicate number, and the call reads again. The idempotency key is part of the entry, so a retry always
 //! finds it.
 
-use chrono::Utc;
 use ticketing_types::gateway::{Capture, EntryKind};
 use ticketing_types::log_purchase;
+use timestamp::Timestamp;
 use uuid::Uuid;
 
 use super::card::ResponseMode;
@@ -149,7 +149,7 @@ fn next_entry(call: &Call, new_entry: NewEntry, history: &History) -> NumberedEn
         card: new_entry.card,
         authorization_id: new_entry.authorization_id,
         amount: new_entry.amount,
-        at: Utc::now(),
+        at: Timestamp::now(),
     };
     NumberedEntry { number: i64::try_from(history.entries.len()).unwrap_or(i64::MAX), entry }
 }

@@ -218,7 +218,7 @@ fn zero_amount() -> Money {
 
 #[cfg(test)]
 mod tests {
-    use chrono::DateTime;
+    use timestamp::Timestamp;
 
     use super::*;
 
@@ -265,7 +265,7 @@ mod tests {
                 card: entry.card,
                 authorization_id: entry.authorization_id.clone(),
                 amount: entry.amount,
-                at: DateTime::UNIX_EPOCH,
+                at: Timestamp::UNIX_EPOCH,
             });
         }
         Ok(decision)

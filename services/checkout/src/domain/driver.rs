@@ -14,9 +14,9 @@
 //! because the steps are idempotent: inventory and billing deduplicate them by the purchase's id. Only the
 //! driver with the newest claim can save the saga's state.
 
+use std::time::Duration;
 use std::time::Instant;
 
-use chrono::TimeDelta;
 use guard::GuardError;
 use service_core::problem::Failure;
 use service_core::retries::Attempts;
@@ -32,7 +32,7 @@ use super::{Checkout, steps};
 use crate::store::PurchaseWrite;
 
 /// The age up to which a purchase retries a step whose lock is unavailable.
-const LOCK_RETRY_AGE_MAX: TimeDelta = TimeDelta::seconds(30);
+const LOCK_RETRY_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The orchestrator of one purchase, which holds its lease.
 #[derive(Debug)]

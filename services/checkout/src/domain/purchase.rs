@@ -1,6 +1,5 @@
 //! A purchase's data: the order, the strategies that apply to it, and its progress.
 
-use chrono::{DateTime, SubsecRound as _, Utc};
 use sha2::{Digest as _, Sha256};
 use ticketing_types::checkout::{BuyTickets, PurchaseStatus, PurchaseTimings, PurchaseView};
 use ticketing_types::inventory::Ticket;
@@ -8,6 +7,7 @@ use ticketing_types::{
     Buyer, CallContext, Card, Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy,
     idempotency,
 };
+use timestamp::Timestamp;
 
 use super::saga::Saga;
 
@@ -35,7 +35,7 @@ pub struct Purchase {
     /// The fencing token of the lease (*claim*) that a driver holds while it runs the saga. Each takeover
     /// increments it, and only the driver with the current value can save the purchase.
     pub claim_no: i64,
-    pub created_at: DateTime<Utc>,
+    pub created_at: Timestamp,
 }
 
 /// What a buyer has ordered, under an idempotency key. Never changes.
@@ -114,7 +114,7 @@ impl Purchase {
         let created_at = now();
         // The id is a UUIDv7. Its timestamp keeps concurrent purchases on the same database pages. The rest
         // is fully random, because anyone who knows the id can cancel the purchase.
-        let timestamp_ms = created_at.timestamp_millis().cast_unsigned();
+        let timestamp_ms = created_at.unix_millis().cast_unsigned();
         let id = uuid::Builder::from_unix_timestamp_millis(timestamp_ms, &rand::random()).into_uuid();
         Self {
             id: PurchaseId::parse(id.to_string()).expect("a UUID is an id"),
@@ -188,8 +188,8 @@ fn sha256_hex(bytes: &[u8]) -> String {
 }
 
 /// Returns the current time, truncated to milliseconds so that both databases store it exactly.
-pub fn now() -> DateTime<Utc> {
-    Utc::now().trunc_subsecs(3)
+pub fn now() -> Timestamp {
+    Timestamp::now().truncate_to_millisecond()
 }
 
 #[cfg(test)]

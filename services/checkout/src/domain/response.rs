@@ -5,10 +5,10 @@
 //! purchases, without any request.
 
 use axum::http::StatusCode;
-use chrono::{DateTime, Utc};
 use service_core::problem::Problem;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::{ProblemKind, PurchaseId};
+use timestamp::Timestamp;
 
 use super::purchase::Purchase;
 use super::rejection::Rejection;
@@ -29,12 +29,12 @@ const SHOWN_TO_BUYERS: [ProblemKind; 8] = [
 impl Purchase {
     /// Sets the stored response once the purchase is no longer pending. It is never replaced, even after a
     /// refund.
-    pub(crate) fn set_response(&mut self, decided_at: DateTime<Utc>) {
+    pub(crate) fn set_response(&mut self, decided_at: Timestamp) {
         if self.has_stored_response() || self.saga.status() == PurchaseStatus::Pending {
             return;
         }
 
-        self.timings.total_ms = (decided_at - self.created_at).num_milliseconds().max(0) as f64;
+        self.timings.total_ms = (decided_at - self.created_at).whole_milliseconds().max(0) as f64;
         let (status, body) = build_response(self).unzip();
         self.answer_status = status.map(i64::from);
         self.answer_body = body;
@@ -61,7 +61,7 @@ fn build_response(purchase: &Purchase) -> Option<(u16, String)> {
     // The first request and each retry get the same bytes, so the note must be true for both. The advice
     // comes first, so that the key does not look like the cause of the rejection.
     let advice = advice_for(&problem);
-    let created_at = purchase.created_at.format("%F %T UTC");
+    let created_at = purchase.created_at.truncate_to_second();
     let note = format!("{advice}. The same key replays this response from {created_at}.");
     let problem =
         problem.with("note", note).instance(purchase_path(&purchase.id)).with("purchase_id", &purchase.id);

@@ -1,11 +1,11 @@
 //! Queries for the metrics: pending purchases, and duplicates with the same buyer and idempotency key.
 
-use chrono::{DateTime, Utc};
 use service_db::{with_reader, with_snapshot};
 use sqlx::QueryBuilder;
 use ticketing_types::PaymentId;
 use ticketing_types::checkout::NEEDS_DECISION;
 use ticketing_types::counts::{ChargeTerms, PendingCounts};
+use timestamp::Timestamp;
 
 use super::Store;
 
@@ -30,9 +30,9 @@ const TERMS: &str =
 impl Store {
     /// Counts the pending purchases, and those of them that need an operator's decision.
     pub(crate) async fn count_pending(&self) -> sqlx::Result<PendingCounts> {
-        let (purchases, oldest_progress, need_decision): (i64, Option<DateTime<Utc>>, i64) =
+        let (purchases, oldest_progress, need_decision): (i64, Option<Timestamp>, i64) =
             with_reader!(self.db, c => sqlx::query_as(PENDING).bind(NEEDS_DECISION).fetch_one(c).await)?;
-        let stalled_seconds = oldest_progress.map_or(0, |at| (Utc::now() - at).num_seconds().max(0));
+        let stalled_seconds = oldest_progress.map_or(0, |at| (Timestamp::now() - at).whole_seconds().max(0));
         Ok(PendingCounts { purchases, stalled_seconds, need_decision })
     }
 

@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
 use guard::fence;
 use service_core::retries::{Attempts, backoff_after};
 use service_db::{Db, with_writer};
@@ -14,6 +13,7 @@ use sqlx::QueryBuilder;
 use sqlx::types::Json;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
 use ticketing_types::{Money, PurchaseId};
+use timestamp::Timestamp;
 
 use super::{BACKOFF_MAX, Driving, Store};
 use crate::domain::purchase::{Purchase, now};
@@ -34,7 +34,7 @@ pub enum PurchaseWrite {
 impl Store {
     /// Saves a purchase's progress, and its response if it has one. The write is rejected if another driver
     /// has taken over.
-    pub async fn update(&self, purchase: &Purchase, saved_at: DateTime<Utc>) -> sqlx::Result<PurchaseWrite> {
+    pub async fn update(&self, purchase: &Purchase, saved_at: Timestamp) -> sqlx::Result<PurchaseWrite> {
         self.updates.write(Update::new(purchase, Lease::Keep(&self.lease_settings), saved_at)).await
     }
 
@@ -113,14 +113,14 @@ pub(super) struct Update {
     answer_body: Option<String>,
     cancel_requested: bool,
     claimed_by: Option<String>,
-    claimed_until: DateTime<Utc>,
-    saved_at: DateTime<Utc>,
+    claimed_until: Timestamp,
+    saved_at: Timestamp,
     /// `None` keeps the time of the last progress.
-    progressed_at: Option<DateTime<Utc>>,
+    progressed_at: Option<Timestamp>,
 }
 
 impl Update {
-    fn new(purchase: &Purchase, lease: Lease<'_>, saved_at: DateTime<Utc>) -> Self {
+    fn new(purchase: &Purchase, lease: Lease<'_>, saved_at: Timestamp) -> Self {
         let saga = &purchase.saga;
 
         // 1. A sold purchase stays pending until its money is captured, so that the recovery worker

@@ -8,10 +8,10 @@ use checkout::domain::purchase::{Purchase, now};
 use checkout::domain::rejection::Rejection;
 use checkout::domain::saga::Outcome;
 use checkout::store::{Driving, PurchaseWrite, Store};
-use chrono::{DateTime, Utc};
 use service_db::with_reader;
 use testkit::{TestDb, for_each_engine};
 use ticketing_types::{Currency, Money, Strategy};
+use timestamp::Timestamp;
 
 /// The duration of a claim, which is a driver's lease on its purchase.
 const CLAIM_TTL: Duration = Duration::from_secs(50);
@@ -24,9 +24,9 @@ struct Columns {
     currency: Option<String>,
     cancel_requested: bool,
     claimed_by: Option<String>,
-    claimed_until: DateTime<Utc>,
-    updated_at: DateTime<Utc>,
-    changed_at: Option<DateTime<Utc>>,
+    claimed_until: Timestamp,
+    updated_at: Timestamp,
+    changed_at: Option<Timestamp>,
 }
 
 /// Returns a store with one purchase, and that purchase after `steps` successful steps.
@@ -52,7 +52,7 @@ async fn read_columns(store: &Store) -> Columns {
 }
 
 /// Saves the purchase, and reads its columns back.
-async fn update(store: &Store, purchase: &Purchase, saved_at: DateTime<Utc>) -> Columns {
+async fn update(store: &Store, purchase: &Purchase, saved_at: Timestamp) -> Columns {
     assert_eq!(store.update(purchase, saved_at).await.unwrap(), PurchaseWrite::Done);
     read_columns(store).await
 }

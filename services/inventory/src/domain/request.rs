@@ -3,9 +3,9 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
 use ticketing_types::inventory::{HoldView, PlaceHold};
 use ticketing_types::{CallContext, EventId, HoldId, Money, SectionTimings, Strategy};
+use timestamp::Timestamp;
 
 #[derive(Debug)]
 pub(crate) struct HoldRequest {
@@ -32,7 +32,7 @@ impl HoldRequest {
         self.body.ttl_ms.map(|ttl| Duration::from_millis(ttl.get().into()))
     }
 
-    pub(super) fn hold(&self, amount: Money, expires_at: DateTime<Utc>, timings: SectionTimings) -> HoldView {
+    pub(super) fn hold(&self, amount: Money, expires_at: Timestamp, timings: SectionTimings) -> HoldView {
         HoldView { id: self.id.clone(), items: self.body.items.clone(), amount, expires_at, timings }
     }
 }

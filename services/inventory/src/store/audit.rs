@@ -6,13 +6,13 @@
 
 use std::collections::HashSet;
 
-use chrono::{DateTime, Utc};
 use service_db::{Checked, with_reader, with_snapshot};
 use sqlx::AssertSqlSafe;
 use ticketing_types::audit::StoredIds;
 use ticketing_types::inventory::{EventView, HoldDetails, HoldRecord, HoldStatus, InventoryRecords};
 use ticketing_types::strategy::Check;
 use ticketing_types::{Buyer, EventId, HoldId, Money, Strategy};
+use timestamp::Timestamp;
 
 use super::events::EVENT;
 use super::{Store, now};
@@ -65,14 +65,14 @@ struct HoldRow {
     #[sqlx(try_from = "String")]
     hold_id: HoldId,
     status: HoldStatus,
-    expires_at: DateTime<Utc>,
+    expires_at: Timestamp,
     strategy: Strategy,
     fencing_token: Option<i64>,
     #[sqlx(try_from = "String")]
     buyer: Buyer,
     #[sqlx(flatten)]
     amount: Money,
-    cancelled_at: Option<DateTime<Utc>>,
+    cancelled_at: Option<Timestamp>,
     quantity: i64,
     /// Separated by spaces.
     ticket_ids: Option<String>,

@@ -2,10 +2,10 @@
 //!
 //! Only the transaction that sets `cancelled_at` frees the seats, so a retry cannot free them twice.
 
-use chrono::{DateTime, Utc};
 use service_db::with_tx;
 use ticketing_types::HoldId;
 use ticketing_types::inventory::HoldStatus;
+use timestamp::Timestamp;
 
 use super::Store;
 use super::release::{EndedLine, log_released, return_seats};
@@ -21,7 +21,7 @@ const SEATS_TO_RETURN: &str = "
 
 impl Store {
     /// Cancels a confirmed hold's tickets, idempotently. Returns `false` if there is no such confirmed hold.
-    pub(crate) async fn cancel_tickets(&self, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
+    pub(crate) async fn cancel_tickets(&self, id: &HoldId, now: Timestamp) -> sqlx::Result<bool> {
         // Check the status first. A confirmed hold stays confirmed, so if `CANCEL` then changes no row, the
         // hold was already cancelled.
         let is_confirmed = self.find_hold(id).await?.is_some_and(|hold| hold.status == HoldStatus::Confirmed);

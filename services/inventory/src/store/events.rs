@@ -1,11 +1,11 @@
 //! The statements that create and read events. Only the free seats (`available`) are a stored counter. The
 //! other seat counts are computed from holds and tickets.
 
-use chrono::{DateTime, Utc};
 use service_db::{with_reader, with_writer};
 use ticketing_types::EventId;
 use ticketing_types::inventory::{CreateEvent, EventView};
 use ticketing_types::stepping::Row;
+use timestamp::Timestamp;
 
 use super::Store;
 
@@ -72,7 +72,7 @@ const NEXT_PAGE: &str = concat!(
 
 impl Store {
     /// Inserts an event. Returns `false` if its id is taken.
-    pub(crate) async fn insert_event(&self, event: &CreateEvent, now: DateTime<Utc>) -> sqlx::Result<bool> {
+    pub(crate) async fn insert_event(&self, event: &CreateEvent, now: Timestamp) -> sqlx::Result<bool> {
         const INSERT: &str = "insert into event
                 (event_id, name, capacity, available, amount_minor, currency, max_per_buyer, resell_cancelled, created_at)
              values ($1, $2, $3, $3, $4, $5, $6, $7, $8) on conflict (event_id) do nothing";
@@ -142,7 +142,7 @@ mod tests {
                 "price": { "amount_minor": 1, "currency": "EUR" },
             });
             let event = serde_json::from_value(event).expect("an event");
-            store.insert_event(&event, Utc::now()).await.expect("a write");
+            store.insert_event(&event, Timestamp::now()).await.expect("a write");
         }
 
         let numbers = format!(

@@ -24,10 +24,10 @@ mod tests;
 
 use std::sync::Arc;
 
-use chrono::{DateTime, SubsecRound as _, Utc};
 use service_db::{Batch, Db, Engine, Migrations, with_reader};
 use ticketing_types::inventory::{HoldStatus, Ticket};
 use ticketing_types::{Buyer, EventId, HoldId, Money, SectionTimings};
+use timestamp::Timestamp;
 
 pub(crate) use section::{HoldWrite, statement};
 
@@ -52,7 +52,7 @@ pub(crate) struct Hold {
     pub(crate) ttl_ms: Option<i64>,
     #[sqlx(flatten)]
     pub(crate) amount: Money,
-    pub(crate) expires_at: DateTime<Utc>,
+    pub(crate) expires_at: Timestamp,
     #[sqlx(flatten)]
     pub(crate) read: StoredRead,
 }
@@ -70,7 +70,7 @@ impl From<SectionTimings> for StoredRead {
         Self {
             available_read: timings.available_read,
             lock_wait_us: Some((timings.lock_wait_ms * 1000.0).round() as i64),
-            read_at_us: timings.read_at.map(|at| at.timestamp_micros()),
+            read_at_us: timings.read_at.map(|at| at.unix_micros()),
         }
     }
 }
@@ -79,7 +79,7 @@ impl From<StoredRead> for SectionTimings {
     fn from(read: StoredRead) -> Self {
         Self {
             lock_wait_ms: read.lock_wait_us.unwrap_or(0) as f64 / 1000.0,
-            read_at: read.read_at_us.and_then(DateTime::from_timestamp_micros),
+            read_at: read.read_at_us.and_then(Timestamp::from_unix_micros),
             available_read: read.available_read,
             // These are known only after the insert has committed.
             section_ms: 0.0,
@@ -148,6 +148,6 @@ impl PerEngine {
 }
 
 /// Returns the current time, truncated to milliseconds so that both databases store it exactly.
-pub(crate) fn now() -> DateTime<Utc> {
-    Utc::now().trunc_subsecs(3)
+pub(crate) fn now() -> Timestamp {
+    Timestamp::now().truncate_to_millisecond()
 }

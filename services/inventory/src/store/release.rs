@@ -7,17 +7,18 @@
 //! version-checked write that is based on an earlier read is rejected and retried (`docs/decisions`, 0005).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use chrono::{DateTime, TimeDelta, Utc};
 use service_db::{Tx, with_reader, with_tx, with_writer};
 use sqlx::types::Json;
 use ticketing_types::log_purchase;
 use ticketing_types::{EventId, HoldId, Strategy};
+use timestamp::Timestamp;
 
 use super::{PerEngine, Store};
 
 /// The tolerated clock skew between instances.
-const CLOCK_SKEW_MAX: TimeDelta = TimeDelta::seconds(5);
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
 
 /// Releases hold `$1` at time `$2` if it is placed, even if it is past its expiry. Returns its lines.
 const RELEASE: PerEngine = PerEngine {
@@ -89,7 +90,7 @@ impl Store {
         &self,
         id: &HoldId,
         strategy: Strategy,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> sqlx::Result<bool> {
         // The transaction yields the released lines, or `None` if the hold had already ended.
         let release = self.db.write(|mut tx| async move {
@@ -120,7 +121,7 @@ impl Store {
         &self,
         tx: &mut Tx,
         id: &HoldId,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> sqlx::Result<Option<Vec<EndedLine>>> {
         let lines: Vec<EndedLine> = with_tx!(tx, c => {
             sqlx::query_as(RELEASE.sql_for(&self.db)).bind(id).bind(now).fetch_all(c).await
@@ -131,22 +132,18 @@ impl Store {
 
     /// Restarts the TTL of up to `limit` holds whose creation time is more than [`CLOCK_SKEW_MAX`] in the
     /// future. That happens if the clock was set back.
-    pub(crate) async fn restart_holds_from_the_future(
-        &self,
-        now: DateTime<Utc>,
-        limit: u32,
-    ) -> sqlx::Result<()> {
+    pub(crate) async fn restart_holds_from_the_future(&self, now: Timestamp, limit: u32) -> sqlx::Result<()> {
         const FIND: &str = "select hold_id, created_at, expires_at from hold
             where status = 'placed' and expires_at > $1 and created_at > $1 limit $2";
         const RESTART: &str =
             "update hold set created_at = $2, expires_at = $3 where hold_id = $1 and status = 'placed'";
 
-        let holds: Vec<(HoldId, DateTime<Utc>, DateTime<Utc>)> = with_reader!(self.db, c => {
+        let holds: Vec<(HoldId, Timestamp, Timestamp)> = with_reader!(self.db, c => {
             sqlx::query_as(FIND).bind(now + CLOCK_SKEW_MAX).bind(i64::from(limit)).fetch_all(c).await
         })?;
 
         for (id, created_at, expires_at) in &holds {
-            let ttl = *expires_at - created_at;
+            let ttl = (*expires_at - *created_at).unsigned_abs();
             let expires_at = now + ttl;
             with_writer!(self.db, c => {
                 sqlx::query(RESTART).bind(id).bind(now).bind(expires_at).execute(c).await.map(drop)
@@ -156,13 +153,13 @@ impl Store {
     }
 
     /// Expires up to `limit` due holds, and frees their seats. Returns how many it expired.
-    pub(crate) async fn expire(&self, now: DateTime<Utc>, limit: u32) -> sqlx::Result<usize> {
+    pub(crate) async fn expire(&self, now: Timestamp, limit: u32) -> sqlx::Result<usize> {
         let due = self.due_holds(now, limit).await?;
         if due.is_empty() { Ok(0) } else { self.expire_if_placed(&due, now).await }
     }
 
     /// Returns up to `limit` placed holds that are past their expiry.
-    pub(super) async fn due_holds(&self, now: DateTime<Utc>, limit: u32) -> sqlx::Result<Vec<HoldId>> {
+    pub(super) async fn due_holds(&self, now: Timestamp, limit: u32) -> sqlx::Result<Vec<HoldId>> {
         // Sort by id, so that two instances that expire the same holds cannot deadlock.
         const DUE: &str =
             "select hold_id from hold where status = 'placed' and expires_at <= $1 order by hold_id limit $2";
@@ -172,7 +169,7 @@ impl Store {
     }
 
     /// Expires the `due` holds that are still placed, and returns their number.
-    pub(super) async fn expire_if_placed(&self, due: &[HoldId], now: DateTime<Utc>) -> sqlx::Result<usize> {
+    pub(super) async fn expire_if_placed(&self, due: &[HoldId], now: Timestamp) -> sqlx::Result<usize> {
         // `EXPIRE` reads only the keys of this map.
         let due: &BTreeMap<_, _> = &due.iter().map(|id| (id, "")).collect();
         let expire = self.db.write(|mut tx| async move {

@@ -2,7 +2,7 @@
 //!
 //! A message that starts with a verb completes a sentence such as "the program of Ana …".
 
-use humantime::format_duration;
+use kit_text::duration_text;
 
 use super::Language;
 use crate::judge::{REAL_TIME_TRIES_MAX, RUNS_MAX};
@@ -14,7 +14,7 @@ use crate::program::Program;
 
 /// Explains that the program neither made a call nor exited in time.
 pub(super) fn hung(program: &Program, lang: Lang) -> String {
-    let timeout = format_duration(program.timeout);
+    let timeout = duration_text(program.timeout);
     let advice = clock_advice(lang);
     tr!(
         lang,
@@ -29,7 +29,7 @@ pub(super) fn hung(program: &Program, lang: Lang) -> String {
 
 /// Explains that a loop took more real time than the judge allows.
 pub(super) fn loop_timeout(program: &Program, lang: Lang) -> String {
-    let timeout = format_duration(program.loop_timeout());
+    let timeout = duration_text(program.loop_timeout());
     let advice = clock_advice(lang);
     tr!(
         lang,

@@ -9,6 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use http::{HeaderMap, Response};
+use kit_text::input::without_password;
+use service_core::problem::Problem;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -17,8 +19,6 @@ use super::instance::KnownInstances;
 use super::{Instance, Status};
 use crate::calling::outgoing::{NoResponse, Outgoing};
 use crate::calling::readiness::{CHECK_TIMEOUT, STOPPING};
-use kit_text::input::without_password;
-use service_core::problem::Problem;
 
 const SERVING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Short, so that a recovered instance gets requests again before the next experiment starts.

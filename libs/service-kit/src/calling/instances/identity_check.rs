@@ -6,11 +6,11 @@
 
 use bytes::Bytes;
 use http::Response;
+use service_core::problem::Problem;
 
 use crate::calling::identity::SERVED_BY;
 use crate::calling::identity::WRONG_SERVICE;
 use crate::calling::readiness::ReadinessDetails;
-use service_core::problem::Problem;
 
 /// Returns the service name in a response, if it came from one of our services.
 pub(super) fn service_in(response: &Response<Bytes>) -> Option<String> {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
+use kit_text::input;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -18,7 +19,6 @@ use super::health::{Health, Status};
 use super::identity_check::{service_in, why_wrong};
 use crate::calling::identity::{EXPECTED_RUN, EXPECTED_SERVICE, Identity};
 use crate::calling::outgoing::{NoResponse, Outgoing};
-use kit_text::input;
 
 /// The name of the calling instance, for the log. Several instances can share one process and its log.
 pub(super) type CallerName = Arc<OnceLock<String>>;

@@ -29,6 +29,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use futures::future::select_ok;
 use http::HeaderMap;
+use kit_text::input;
 use service_core::headers::INSTANCE_INDEX;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, watch};
@@ -41,7 +42,6 @@ pub use self::health::Status;
 pub use self::instance::Instance;
 use self::instance::{CallerName, KnownInstances};
 use crate::calling::outgoing::Outgoing;
-use kit_text::input;
 
 /// How long a request waits for the first discovery result after startup.
 const FIRST_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);

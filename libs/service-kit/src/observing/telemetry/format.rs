@@ -8,7 +8,6 @@ use std::fmt::{self, Debug, Write as _};
 use std::sync::Arc;
 use std::time::Instant;
 
-use chrono::Utc;
 use clap::builder::styling::{AnsiColor, Style};
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
@@ -178,9 +177,9 @@ impl Visit for Fields {
 /// Writes the time, level, instance and message as columns, and then the other fields as `name=value`.
 fn write_text(mut writer: Writer<'_>, level: Level, mut fields: Fields) -> fmt::Result {
     // UTC, like the timestamps in JSON.
-    let time = Utc::now().format("%H:%M:%S%.3fZ");
+    let (hour, minute, second, milli) = time::UtcDateTime::now().as_hms_milli();
     let style = if writer.has_ansi_escapes() { color(level).on_default() } else { Style::new() };
-    let mut line = format!("{time} {style}{level:<5}{style:#}");
+    let mut line = format!("{hour:02}:{minute:02}:{second:02}.{milli:03}Z {style}{level:<5}{style:#}");
     if let Some(instance) = fields.take(INSTANCE) {
         write!(line, " {:<12}", quote(&instance))?;
     }
@@ -234,14 +233,14 @@ fn escape_controls(message: &str) -> String {
 mod tests {
     use std::future::{Ready, ready};
 
+    use service_core::log_at;
+    use service_core::log_rules::{Flood, LogRules, Omitted, Quota};
     use tokio_util::sync::CancellationToken;
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
     use crate::observing::telemetry::LogFormat;
     use crate::observing::telemetry::rate_limit::with_counts;
-    use service_core::log_at;
-    use service_core::log_rules::{Flood, LogRules, Omitted, Quota};
 
     const STEPS: &str = "demo::steps";
     const OUTAGES: &str = "demo::outages";

@@ -9,6 +9,7 @@ mod rate_limit;
 use std::sync::{Arc, OnceLock};
 use std::thread;
 
+use kit_text::input::with_scheme;
 use service_core::log_rules::{CONTEXT, LogRules};
 use tracing::{Level, Subscriber};
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
@@ -20,7 +21,6 @@ pub use self::args::{LogFormat, TelemetryArgs};
 use self::format::LineFormat;
 use self::rate_limit::RateLimiter;
 use crate::observing::traces;
-use kit_text::input::with_scheme;
 
 /// A service's log filter if `RUST_LOG` is not set. It hides noise from libraries, in particular:
 ///

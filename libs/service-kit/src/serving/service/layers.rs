@@ -17,6 +17,10 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::{BoxError, Router};
+use service_core::faults::{Faults, RequestFault};
+use service_core::log_rules::CONTEXT;
+use service_core::problem;
+use service_core::problem::Problem;
 use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
 use tower_http::{
     catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer,
@@ -32,10 +36,6 @@ use crate::observing::metrics::Metrics;
 use crate::observing::traces;
 use crate::serving::connection_slots::Slot;
 use crate::serving::extract::{BodyLimit, LIST_LEN_MAX, read_request_body};
-use service_core::faults::{Faults, RequestFault};
-use service_core::log_rules::CONTEXT;
-use service_core::problem;
-use service_core::problem::Problem;
 
 /// The per-service settings of the layers.
 pub(super) struct Layers {

@@ -22,6 +22,8 @@ use axum::{
     routing::get,
 };
 use serde_json::json;
+use service_core::faults::Faults;
+use service_core::problem::Problem;
 use utoipa::openapi::{OpenApi, RefOr};
 
 pub use self::around::around;
@@ -32,8 +34,6 @@ use crate::observing::metrics::{Format, Metrics, Sample};
 use crate::observing::profile;
 use crate::serving::fault_routes;
 use crate::serving::readiness::Checks;
-use service_core::faults::Faults;
-use service_core::problem::Problem;
 
 const IN_FLIGHT_MAX_DEFAULT: usize = 4096;
 

@@ -63,8 +63,7 @@ fn last_logged_s(log: &Path) -> Option<i64> {
     let parse_timestamp = |line: &str| {
         let (_, time) = line.split_once(r#""timestamp":""#)?;
         let time = time.get(.."2026-01-01T00:00:00".len())?;
-        let time = chrono::NaiveDateTime::parse_from_str(time, "%Y-%m-%dT%H:%M:%S").ok()?;
-        Some(time.and_utc().timestamp())
+        Some(format!("{time}Z").parse::<timestamp::Timestamp>().ok()?.unix_seconds())
     };
     text.lines().rev().find_map(parse_timestamp)
 }

@@ -212,7 +212,7 @@ fn nothing_unfinished(index: &RecordIndex<'_>) -> Invariant {
     for hold in index.holds().iter().filter(|hold| hold.status == HoldStatus::Placed) {
         active_holds += 1;
         if index.now > hold.expires_at + GRACE {
-            let overdue_s = (index.now - hold.expires_at).num_seconds();
+            let overdue_s = (index.now - hold.expires_at).whole_seconds();
             findings.fail(format!("hold {} expired {overdue_s} s ago and still holds seats", hold.id));
         }
     }
@@ -231,7 +231,7 @@ fn find_stalled_purchases(index: &RecordIndex<'_>, findings: &mut Findings) {
         if purchase.reason.as_deref() == Some(NEEDS_DECISION) {
             findings.fail(format!("{} needs an operator's decision; see its `detail`", purchase.id));
         } else if index.now > index.deadline(purchase) {
-            let stalled_s = (index.now - purchase.updated_at).num_seconds();
+            let stalled_s = (index.now - purchase.updated_at).whole_seconds();
             findings.fail(format!("{} is pending, without progress for {stalled_s} s", purchase.id));
         } else {
             within_deadline += 1;

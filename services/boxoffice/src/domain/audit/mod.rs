@@ -37,10 +37,10 @@ mod statements;
 
 use std::collections::BTreeMap;
 
-use chrono::{DateTime, Utc};
 use ticketing_types::audit::{AuditReport, PurchaseCounts, Verdict};
 use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
 use ticketing_types::{EventId, ProblemKind};
+use timestamp::Timestamp;
 
 use records::RecordIndex;
 pub(crate) use records::{Records, charges_in, excess_charges};
@@ -48,7 +48,7 @@ pub(crate) use shop::ShopAudit;
 pub(crate) use statements::Statements;
 
 /// Audits one event's records.
-pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>) -> AuditReport {
+pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: Timestamp) -> AuditReport {
     let index = RecordIndex::new(records, now);
     let invariants = BTreeMap::from(invariants::check_all(&index));
     let verdict = Verdict::all(invariants.values().map(|invariant| invariant.verdict));

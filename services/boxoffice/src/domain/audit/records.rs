@@ -4,21 +4,22 @@
 //! payment in billing, and entries in the payment gateway's ledger. [`RecordIndex`] joins them by their id.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
-use chrono::{DateTime, TimeDelta, Utc};
 use ticketing_types::audit::PaymentCounts;
 use ticketing_types::billing::{BillingRecords, PaymentRecord};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerTotals};
 use ticketing_types::inventory::{EventView, HoldRecord, HoldStatus, InventoryRecords};
 use ticketing_types::{PaymentKey, ProblemKind, plural};
+use timestamp::Timestamp;
 
 use super::findings::Findings;
 
 /// The grace period after a deadline, because the recovery worker polls only every few seconds.
-pub(super) const GRACE: TimeDelta = TimeDelta::seconds(30);
+pub(super) const GRACE: Duration = Duration::from_secs(30);
 /// How long a purchase may go without progress, including lock waits.
-const STALL_MAX: TimeDelta = TimeDelta::seconds(60);
+const STALL_MAX: Duration = Duration::from_secs(60);
 
 /// A service whose records the audit reads.
 #[derive(Clone, Copy, PartialEq)]
@@ -82,7 +83,7 @@ impl Records {
 pub(super) struct RecordIndex<'a> {
     pub(super) records: &'a Records,
     /// The time against which deadlines are checked.
-    pub(super) now: DateTime<Utc>,
+    pub(super) now: Timestamp,
     holds: HashMap<&'a str, &'a HoldRecord>,
     ledger: HashMap<&'a str, &'a LedgerTotals>,
     /// A race without a lock can leave several rows of one payment.
@@ -92,7 +93,7 @@ pub(super) struct RecordIndex<'a> {
 }
 
 impl<'a> RecordIndex<'a> {
-    pub(super) fn new(records: &'a Records, now: DateTime<Utc>) -> Self {
+    pub(super) fn new(records: &'a Records, now: Timestamp) -> Self {
         let holds = records.inventory.iter().flat_map(|records| &records.holds);
         let totals = records.gateway.iter().flat_map(|ledger| &ledger.totals);
 
@@ -262,7 +263,7 @@ impl<'a> RecordIndex<'a> {
     }
 
     /// Returns when a pending purchase must have ended or progressed.
-    pub(super) fn deadline(&self, purchase: &PurchaseRecord) -> DateTime<Utc> {
+    pub(super) fn deadline(&self, purchase: &PurchaseRecord) -> Timestamp {
         let mut deadline = purchase.updated_at + STALL_MAX;
         if let Some(hold) = self.hold(purchase) {
             deadline = deadline.max(hold.expires_at);

@@ -6,9 +6,9 @@ mod boundaries;
 mod sale;
 mod staggered_reads;
 
-use chrono::TimeDelta;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use std::time::Duration;
 use ticketing_types::ChargeStrategy;
 use ticketing_types::audit::StoredIds;
 use ticketing_types::billing::{PaymentDetails, PaymentRecord, PaymentStatus};
@@ -131,17 +131,17 @@ fn each_violation_fails_its_invariant() {
         (I6, "a purchase has been pending for an hour", |records| {
             let purchase = &mut checkout(records).purchases[COMPLETED];
             purchase.status = PurchaseStatus::Pending;
-            purchase.updated_at = now() - TimeDelta::hours(1);
-            inventory(records).holds[COMPLETED].expires_at = now() - TimeDelta::hours(1);
+            purchase.updated_at = now() - Duration::from_hours(1);
+            inventory(records).holds[COMPLETED].expires_at = now() - Duration::from_hours(1);
         }),
         (I6, "an expired hold is still counted", |records| {
             let hold = &mut inventory(records).holds[DECLINED];
             hold.status = HoldStatus::Placed;
-            hold.expires_at = now() - TimeDelta::minutes(5);
+            hold.expires_at = now() - Duration::from_mins(5);
         }),
         (I6, "a payment stays authorized forever", |records| {
             billing(records).payments[DECLINED].status = PaymentStatus::Authorized;
-            checkout(records).purchases[DECLINED].updated_at = now() - TimeDelta::minutes(5);
+            checkout(records).purchases[DECLINED].updated_at = now() - Duration::from_mins(5);
         }),
         (I6, "a purchase needs an operator", |records| {
             let purchase = &mut checkout(records).purchases[COMPLETED];
@@ -320,7 +320,7 @@ fn a_pending_purchase_makes_its_invariants_unknown() {
     let purchase = &mut checkout(&mut records).purchases[COMPLETED];
     purchase.status = PurchaseStatus::Pending;
     // Completed yesterday, and about to be cancelled.
-    purchase.created_at = now() - TimeDelta::days(1);
+    purchase.created_at = now() - Duration::from_hours(24);
 
     for name in [I2, I3, I6, I11] {
         assert_eq!(verdict(&records, name), Verdict::Unknown, "{name}");

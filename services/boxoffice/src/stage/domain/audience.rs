@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use chrono::{DateTime, Utc};
 use service_core::problem::Problem;
+use timestamp::Timestamp;
 
 use super::ballots::{Ballots, VOTER_LEN_MAX};
 use super::lab::{LAB_PREFIX, LabView};
@@ -35,7 +35,7 @@ pub(crate) struct Audience {
 /// The question that is being asked, and its answers.
 struct CurrentPoll {
     question: Question,
-    asked_at: DateTime<Utc>,
+    asked_at: Timestamp,
     poll: Poll,
     /// The page (browser tab) that asked the question, if any.
     owner: Option<Owner>,
@@ -57,7 +57,7 @@ impl Audience {
         &mut self,
         question: Question,
         owner: Option<Owner>,
-        now: DateTime<Utc>,
+        now: Timestamp,
     ) -> Result<(), Problem> {
         question.validate()?;
 
@@ -117,8 +117,8 @@ impl Audience {
     }
 
     /// Makes a lab's question the current poll. A lab whose texts exceed the poll limits gets none.
-    pub(crate) fn sync_with_lab(&mut self, lab: &LabView, now: DateTime<Utc>) {
-        let new_id = || format!("{LAB_PREFIX}{}", now.timestamp_micros());
+    pub(crate) fn sync_with_lab(&mut self, lab: &LabView, now: Timestamp) {
+        let new_id = || format!("{LAB_PREFIX}{}", now.unix_micros());
         let mut question = lab.to_question(lab.poll_id().unwrap_or_else(new_id));
 
         // A lab sends several updates per run. If they have no id, their text says which belong together.
@@ -209,7 +209,7 @@ mod tests {
         let question =
             json!({ "id": "sold", "question": "How many?", "options": ["9", "10", "11"], "right": right });
         let page: ForPage = from_value(json!({ "page": page })).unwrap();
-        audience.ask(from_value(question).unwrap(), page.owner(), Utc::now()).unwrap();
+        audience.ask(from_value(question).unwrap(), page.owner(), Timestamp::now()).unwrap();
     }
 
     #[test]

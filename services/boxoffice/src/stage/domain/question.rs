@@ -1,8 +1,8 @@
 //! A poll's API types: the presenter's question, a phone's answer, and their public view.
 
-use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use service_core::problem::Problem;
+use timestamp::Timestamp;
 use utoipa::ToSchema;
 
 const OPTIONS_MAX: usize = 6;
@@ -75,7 +75,7 @@ pub(super) struct PollView {
     pub(super) id: String,
     pub(super) question: String,
     pub(super) options: Vec<String>,
-    pub(super) asked_at: DateTime<Utc>,
+    pub(super) asked_at: Timestamp,
     /// How many phones have answered, up to 2,000.
     pub(super) answered: usize,
     pub(super) is_closed: bool,

@@ -2,11 +2,11 @@
 //! against its own shop (`stage/workers/rounds.rs`).
 
 use buyers::{Plan, RoundProgress, RoundReport, RunId, StormPlan};
-use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use service_core::problem::{FieldError, Problem};
 use ticketing_types::context::{parse_charge_strategy, parse_strategy};
 use ticketing_types::{EventId, PaymentKey};
+use timestamp::Timestamp;
 use utoipa::ToSchema;
 
 const CAPACITY_MAX: u32 = 1000;
@@ -145,7 +145,7 @@ pub(crate) struct RoundView {
     pub(crate) request: StartRound,
     /// The event it sells.
     pub(crate) event_id: EventId,
-    pub(crate) started_at: DateTime<Utc>,
+    pub(crate) started_at: Timestamp,
     pub(crate) progress: RoundProgress,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) result: Option<RoundReport>,

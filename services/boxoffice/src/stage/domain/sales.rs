@@ -71,8 +71,8 @@ impl Sale {
             tickets,
             available_read: self.available_read(event_id),
             waited_us: (self.timings.lock_wait_ms * 1000.0) as i64,
-            read_us: self.timings.read_at.map(|at| at.timestamp_micros()),
-            written_us: self.timings.written_at.map(|at| at.timestamp_micros()),
+            read_us: self.timings.read_at.map(|at| at.unix_micros()),
+            written_us: self.timings.written_at.map(|at| at.unix_micros()),
             locks: locks.clone(),
         })
     }

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use chrono::{DateTime, Utc};
 use serde::Serialize;
 use ticketing_types::inventory::EventView;
+use timestamp::Timestamp;
 use utoipa::ToSchema;
 
 use super::sales::Sales;
@@ -20,9 +20,9 @@ pub(crate) struct RoomView {
     /// The newest room. Null if there is none, or if the stage was cleared after it was created.
     pub(crate) event: Option<EventView>,
     /// When the stage was last cleared, or else when the box office started. An older `event` may be over.
-    pub(crate) cleared_at: DateTime<Utc>,
+    pub(crate) cleared_at: Timestamp,
     /// When this snapshot was started.
-    pub(crate) read_at: DateTime<Utc>,
+    pub(crate) read_at: Timestamp,
     /// Whether the room's strategy guarantees that no seat is sold twice.
     pub(crate) is_protected: bool,
     /// How many tickets were compared. While this is less than `event.sold`, `repeated` may be incomplete.

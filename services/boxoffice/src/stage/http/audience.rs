@@ -6,11 +6,11 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
 use axum::{Extension, Json};
-use chrono::Utc;
 use serde::Deserialize;
 use service_core::problem::Problem;
 use service_kit::extract::{ApiJson, ApiQuery};
 use service_kit::server::Remote;
+use timestamp::Timestamp;
 use utoipa::IntoParams;
 
 use super::client_addr;
@@ -66,7 +66,7 @@ pub(super) async fn ask(
     ApiJson(question): ApiJson<Question>,
 ) -> Result<Json<AudienceView>, Problem> {
     let mut audience = stage.audience();
-    audience.ask(question, page.owner(), Utc::now())?;
+    audience.ask(question, page.owner(), Timestamp::now())?;
     Ok(Json(audience.view()))
 }
 

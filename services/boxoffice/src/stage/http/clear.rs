@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use chrono::Utc;
+use timestamp::Timestamp;
 
 use crate::stage::state::Stage;
 use crate::stage::workers::page_faults;
@@ -24,6 +24,6 @@ pub(super) async fn clear(State(stage): State<Stage>) -> StatusCode {
     stage.sales.clear();
     stage.lab.send_replace(None);
     stage.audience().end_poll();
-    stage.cleared_at.send_replace(Some(Utc::now()));
+    stage.cleared_at.send_replace(Some(Timestamp::now()));
     StatusCode::NO_CONTENT
 }

@@ -3,11 +3,11 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use chrono::Utc;
 use serde::Deserialize;
 use service_core::problem::Problem;
 use service_kit::extract::{ApiJson, ApiQuery};
 use ticketing_types::ProblemKind;
+use timestamp::Timestamp;
 use utoipa::IntoParams;
 
 use crate::stage::domain::lab::LabView;
@@ -53,7 +53,7 @@ pub(super) async fn show(
     }
 
     lab.experiments().for_each(|experiment| stage.experiments.record(experiment));
-    audience.sync_with_lab(&lab, Utc::now());
+    audience.sync_with_lab(&lab, Timestamp::now());
     stage.lab.send_replace(Some(lab));
     Ok(StatusCode::NO_CONTENT)
 }

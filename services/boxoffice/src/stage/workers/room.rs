@@ -6,10 +6,10 @@
 
 use std::time::{Duration, Instant};
 
-use chrono::{DateTime, Utc};
 use service_core::problem::Problem;
 use ticketing_types::Strategy;
 use ticketing_types::inventory::{EventList, EventView};
+use timestamp::Timestamp;
 use tokio::sync::{Mutex, watch};
 
 use super::sales;
@@ -29,7 +29,7 @@ const TICKETS_MAX: i64 = 2000;
 pub(crate) struct Room {
     app: AppState,
     sales: Sales,
-    started_at: DateTime<Utc>,
+    started_at: Timestamp,
     /// Stays locked during a refresh, so that concurrent requests share the result.
     snapshot: Mutex<Option<Snapshot>>,
 }
@@ -39,18 +39,18 @@ struct Snapshot {
     view: Result<RoomView, Problem>,
     finished_at: Instant,
     /// When the presenter had last cleared the stage. Clearing it again invalidates this snapshot.
-    cleared_at: Option<DateTime<Utc>>,
+    cleared_at: Option<Timestamp>,
 }
 
 impl Room {
     pub(crate) fn new(app: AppState, sales: Sales) -> Self {
-        Self { app, sales, started_at: Utc::now(), snapshot: Mutex::default() }
+        Self { app, sales, started_at: Timestamp::now(), snapshot: Mutex::default() }
     }
 
     /// Returns the cached view of the room, after refreshing it if it is stale.
     pub(crate) async fn view(
         &self,
-        cleared_at: &watch::Sender<Option<DateTime<Utc>>>,
+        cleared_at: &watch::Sender<Option<Timestamp>>,
     ) -> Result<RoomView, Problem> {
         let mut snapshot = self.snapshot.lock().await;
         let cleared_at = *cleared_at.borrow();
@@ -67,8 +67,8 @@ impl Room {
     }
 
     /// Reads the current room and its missing sales, and compares their seats.
-    async fn read(&self, cleared_at: Option<DateTime<Utc>>) -> Result<RoomView, Problem> {
-        let read_at = Utc::now();
+    async fn read(&self, cleared_at: Option<Timestamp>) -> Result<RoomView, Problem> {
+        let read_at = Timestamp::now();
         let event = self.fetch_current(cleared_at).await?;
 
         if let Some(event) = &event
@@ -92,14 +92,14 @@ impl Room {
     }
 
     /// Returns the newest room, unless it was created before the stage was cleared.
-    async fn fetch_current(&self, cleared_at: Option<DateTime<Utc>>) -> Result<Option<EventView>, Problem> {
+    async fn fetch_current(&self, cleared_at: Option<Timestamp>) -> Result<Option<EventView>, Problem> {
         let request = self.app.inventory().peer.get(format!("/v1/events?prefix={PREFIX}&limit=1"));
         let mut events = request.timeout(READ_TIMEOUT).send::<EventList>().await?.body.events;
         let Some(newest) = events.pop() else { return Ok(None) };
 
         // Inventory stores whole milliseconds, so compare at that precision.
-        let created_ms = newest.created_at.timestamp_millis();
-        let is_current = cleared_at.is_none_or(|cleared_at| created_ms >= cleared_at.timestamp_millis());
+        let created_ms = newest.created_at.unix_millis();
+        let is_current = cleared_at.is_none_or(|cleared_at| created_ms >= cleared_at.unix_millis());
         Ok(is_current.then_some(newest))
     }
 }

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use buyers::{Plan, Progress, RunId, Shop, ShopError};
-use chrono::Utc;
 use parking_lot::Mutex;
 use service_core::problem::Problem;
 use service_kit::tasks::Tasks;
 use ticketing_types::ProblemKind;
+use timestamp::Timestamp;
 
 use super::experiments::Experiments;
 use super::sales;
@@ -83,7 +83,7 @@ impl Rounds {
             status: RoundStatus::Running,
             request,
             event_id: plan.event_id(0),
-            started_at: Utc::now(),
+            started_at: Timestamp::now(),
             progress: progress.now(),
             result: None,
             detail: None,

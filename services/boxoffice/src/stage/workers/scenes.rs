@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use buyers::Plan;
 use buyers::scene::{Action, Challenge, Pair, Scene, Setup, action_refused};
-use chrono::Utc;
 use lock_api::Lock;
 use serde::Serialize;
 use serde::de::IgnoredAny;
@@ -21,6 +20,7 @@ use service_kit::tasks::repeat;
 use ticketing_types::inventory::StrategyList;
 use ticketing_types::stepping::{GuardedRow, TIME_MAX};
 use ticketing_types::{Cart, EventId, ProblemKind, Strategy};
+use timestamp::Timestamp;
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 use utoipa::ToSchema;
@@ -245,7 +245,7 @@ impl Scenes {
         let Ok(Ok(records)) = timeout(READ_TIMEOUT, read_records).await else { return };
         scene.statements = Statements::from_records(&records).map(|all| all.statements);
 
-        if scene.is_over() && is_complete(&evaluate(&scene.event_id, &records, Utc::now())) {
+        if scene.is_over() && is_complete(&evaluate(&scene.event_id, &records, Timestamp::now())) {
             let service = state.upstream(scene.setup.challenge.service()).map(|service| service.view());
             let has_one_instance = scene.setup.has_lock() && service.is_some_and(|it| it.instances_up() < 2);
             scene.judge(&self.experiments.audit(purchases.evidence(&scene.columns, has_one_instance)).await);
@@ -269,7 +269,7 @@ impl Scenes {
             view.scene.iter_mut().for_each(|scene| votes::show(poll, scene));
             if view.scene != before {
                 // Use the clock, so that the revision also increases across restarts.
-                view.revision = Utc::now().timestamp_millis().max(view.revision + 1);
+                view.revision = Timestamp::now().unix_millis().max(view.revision + 1);
             }
         });
     }

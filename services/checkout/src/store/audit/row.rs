@@ -3,7 +3,6 @@
 //! A row stores its purchase's outcome three times: in the saga, in the query columns, and in the stored
 //! response. The buyer sees the first and the last, and the audit uses the columns, so all three must agree.
 
-use chrono::{DateTime, Utc};
 use serde::Deserialize;
 use service_db::Checked;
 use sqlx::FromRow;
@@ -12,6 +11,7 @@ use ticketing_types::checkout::{
 };
 use ticketing_types::inventory::Ticket;
 use ticketing_types::{Buyer, Currency, EventId, Line, Money, ProblemKind, PurchaseId, TicketId};
+use timestamp::Timestamp;
 
 use crate::domain::purchase::Purchase;
 use crate::domain::saga::State;
@@ -33,7 +33,7 @@ pub(super) struct Row {
     reason: Option<String>,
     amount_minor: Option<i64>,
     currency: Option<Currency>,
-    changed_at: Option<DateTime<Utc>>,
+    changed_at: Option<Timestamp>,
     /// The purchase that owns this buyer's idempotency key, according to the table `fence`.
     key_owner: Option<String>,
     /// Whether the table `purchase_of_event` lists the purchase for the audited event.

@@ -312,7 +312,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     let path = format!("/v1/audit-records/{}", scene["event_id"].as_str().unwrap());
     let records = send_retrying(api.request_on(api.ports().inventory[0], Method::GET, &path)).await.body;
     let InventoryRecords { event, holds, .. } = serde_json::from_value(records).unwrap();
-    assert!((holds[0].expires_at - event.created_at).num_minutes() >= 10, "{holds:?}");
+    assert!((holds[0].expires_at - event.created_at).whole_minutes() >= 10, "{holds:?}");
 
     // Both requests still wait, which must not delay the shutdown.
     shop.stop().await;

@@ -76,7 +76,7 @@ fn unfinished_work_is_a_violation_only_after_the_grace_period() {
         leave_unfinished(&mut records);
 
         for (seconds, expected) in [(30, during_grace), (31, Verdict::Fail)] {
-            let report = evaluate(&event_id(), &records, now() + TimeDelta::seconds(seconds));
+            let report = evaluate(&event_id(), &records, now() + Duration::from_secs(seconds));
             assert_eq!(report.invariants[&I6].verdict, expected, "{description} after {seconds} s");
         }
     }

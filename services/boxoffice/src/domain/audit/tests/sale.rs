@@ -1,5 +1,7 @@
 //! Builds the four services' records of a correct sale, which the audit's tests then corrupt.
 
+use std::time::Duration;
+
 use ticketing_types::billing::{
     AuthorizePayment, BillingRecords, PaymentDetails, PaymentRecord, PaymentStatus, RefundRecord,
 };
@@ -16,8 +18,8 @@ use super::super::*;
 pub(super) const PRICE: i64 = 5000;
 
 /// The fixed time at which all records are written and audited.
-pub(super) fn now() -> DateTime<Utc> {
-    DateTime::from_timestamp(1_800_000_000, 0).expect("a time")
+pub(super) fn now() -> Timestamp {
+    Timestamp::UNIX_EPOCH + Duration::from_secs(1_800_000_000)
 }
 
 pub(super) fn event_id() -> EventId {
