@@ -10,7 +10,7 @@ use std::process::Stdio;
 use std::sync::Once;
 
 use anyhow::Context as _;
-use buyers::{RunId, Shop, Tether, Verdict};
+use buyers::{ProcessGroup, RunId, Shop, Verdict};
 use kit_output::errln;
 use kit_text::input::{browser_url, with_scheme, without_password};
 use kit_text::postgres_url::per_service_url;
@@ -74,8 +74,8 @@ pub struct Target {
 struct TemporaryShop {
     process: Child,
     /// Kills the process when it is dropped, or when this program exits.
-    _tether: Tether,
-    /// Declared later, so that it is dropped after the tether.
+    _process_group: ProcessGroup,
+    /// Declared later, so that it is dropped after the process group.
     _data_dir: TempDir,
     databases: Databases,
 }
@@ -171,9 +171,11 @@ impl Target {
         // Pass URLs in the environment: they may contain passwords, and other users can read a command line.
         command.envs(servers).env("RUST_LOG", "error").stdout(Stdio::piped());
 
-        let tether = Tether::new().context("cannot start /bin/sh, which stops the shop afterwards")?;
-        let mut process =
-            tether.spawn(&mut command).with_context(|| format!("cannot start {}", program.display()))?;
+        let process_group =
+            ProcessGroup::new().context("cannot start /bin/sh, which stops the shop afterwards")?;
+        let mut process = process_group
+            .spawn(&mut command)
+            .with_context(|| format!("cannot start {}", program.display()))?;
 
         // After Ctrl-C, this names the databases that the shop may have created by then.
         let mut databases = Databases { urls, all_exist: false };
@@ -192,7 +194,8 @@ impl Target {
         };
 
         databases.all_exist = true;
-        let temporary = TemporaryShop { process, _tether: tether, _data_dir: data_dir, databases };
+        let temporary =
+            TemporaryShop { process, _process_group: process_group, _data_dir: data_dir, databases };
         Self::connect(args, &url, name, Some(temporary))
     }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use buyers::shop::FaultOwner;
-use buyers::{Order, Plan, PurchaseResponse, RoundReport, RunId, Shop, Tether};
+use buyers::{Order, Plan, ProcessGroup, PurchaseResponse, RoundReport, RunId, Shop};
 use exercises::Lang;
 use kit_text::Secret;
 use reqwest::Method;
@@ -54,7 +54,7 @@ pub(crate) struct Harness {
     /// Whether [`Harness::close`] must remove the added latency.
     has_delayed: AtomicBool,
     /// Ties the programs that the lab starts to its lifetime.
-    pub(crate) tether: Tether,
+    pub(crate) process_group: ProcessGroup,
 }
 
 impl Harness {
@@ -94,7 +94,7 @@ impl Harness {
             own_shop,
             has_isolated: AtomicBool::new(false),
             has_delayed: AtomicBool::new(false),
-            tether: Tether::new()?,
+            process_group: ProcessGroup::new()?,
         })
     }
 

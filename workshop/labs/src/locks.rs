@@ -195,7 +195,7 @@ async fn wait_after_kill_in_go(harness: &Harness) -> anyhow::Result<Duration> {
         let mut program = Command::new(folder.path().join("article"));
         program.env("LOCK_URLS", &urls).stderr(Stdio::piped());
         program.envs(harness.lock_token.iter().map(|token| ("LOCK_CLIENT_TOKEN", token.expose())));
-        let mut program = harness.tether.spawn(&mut program)?;
+        let mut program = harness.process_group.spawn(&mut program)?;
         let mut log = BufReader::new(program.stderr.take().context("stderr is a pipe")?).lines();
         loop {
             let line = log.next_line().await?.context("article.go got no lock")?;
@@ -217,7 +217,7 @@ async fn build_go_program(harness: &Harness, folder: &Path) -> anyhow::Result<()
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut build = Command::new("go");
     build.args(["build", "article.go"]).current_dir(folder).stderr(Stdio::piped());
-    let build = harness.tether.spawn(&mut build).with_context(|| harness.text(GET_GO))?;
+    let build = harness.process_group.spawn(&mut build).with_context(|| harness.text(GET_GO))?;
     harness.pager.note(&harness.text(COMPILING)); // the first time, Go also compiles its library
     let build_output = build.wait_with_output().await?;
     ensure!(

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use buyers::{Order, Plan, Shop, Tether};
+use buyers::{Order, Plan, ProcessGroup, Shop};
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{Card, ChargeStrategy, PaymentKey, Strategy};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -98,7 +98,7 @@ async fn format_charges(harness: &Harness, audit: &AuditReport) -> anyhow::Resul
 pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
     let (shop, _) = harness.own_shop.as_ref().context("this lab needs its own shop")?;
     let plan = harness.create_event(sale("crash", Strategy::Raft, CAPACITY)).await?;
-    let (mut checkout, url) = start_checkout(shop.as_ref(), &harness.tether).await?;
+    let (mut checkout, url) = start_checkout(shop.as_ref(), &harness.process_group).await?;
 
     // The new instance exits in the middle of the purchase.
     let fault = fault("checkout.after-authorize", "exit")?;
@@ -139,7 +139,7 @@ pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
 }
 
 /// Starts a third checkout as a separate process, and returns its URL.
-async fn start_checkout(shop: &dyn OwnShop, tether: &Tether) -> anyhow::Result<(Child, String)> {
+async fn start_checkout(shop: &dyn OwnShop, process_group: &ProcessGroup) -> anyhow::Result<(Child, String)> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(std::env::current_exe()?);
     command
@@ -147,7 +147,7 @@ async fn start_checkout(shop: &dyn OwnShop, tether: &Tether) -> anyhow::Result<(
         .args(shop.checkout_flags())
         .stdout(Stdio::piped())
         .stderr(Stdio::null());
-    let mut process = tether.spawn(&mut command).context("cannot start a third checkout")?;
+    let mut process = process_group.spawn(&mut command).context("cannot start a third checkout")?;
 
     let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
     let ready = lines.next_line().await?.context("the third checkout ended before it was ready")?;

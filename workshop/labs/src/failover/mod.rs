@@ -116,12 +116,17 @@ async fn sell_all(harness: &Harness, redis_server: &Path) -> anyhow::Result<Atte
     let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
     let folder = folder.context("cannot create a temporary folder")?;
     let password = uuid::Uuid::new_v4().to_string();
-    let setup = Setup { program: redis_server, folder: folder.path(), password, tether: &harness.tether };
+    let setup = Setup {
+        program: redis_server,
+        folder: folder.path(),
+        password,
+        process_group: &harness.process_group,
+    };
     let pair = match RedisPair::start(&setup).await {
         Ok(pair) => pair,
         Err(error) => return Ok(Attempt::RedisDoesNotStart(error)),
     };
-    let shop = SeparateShop::start(folder.path(), &setup.primary_url()?, &harness.tether).await?;
+    let shop = SeparateShop::start(folder.path(), &setup.primary_url()?, &harness.process_group).await?;
 
     let with_redis = async |mut pair: RedisPair, strategy, link| {
         let sale = sell(&shop, LockService::Redis { pair: &mut pair, strategy, link }).await?;

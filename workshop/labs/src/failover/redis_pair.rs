@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use buyers::Tether;
+use buyers::ProcessGroup;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, FromRedisValue, InfoDict};
 use reqwest::Url;
@@ -40,7 +40,7 @@ pub(super) struct Setup<'a> {
     pub(super) folder: &'a Path,
     /// Needed because other users of this machine can reach the primary through the link's TCP port.
     pub(super) password: String,
-    pub(super) tether: &'a Tether,
+    pub(super) process_group: &'a ProcessGroup,
 }
 
 impl Setup<'_> {
@@ -153,7 +153,7 @@ struct Server {
 impl Server {
     /// Starts a server, and waits until it responds to a ping.
     async fn start(setup: &Setup<'_>, name: &str) -> anyhow::Result<Self> {
-        let Setup { program, folder, password, tether } = setup;
+        let Setup { program, folder, password, process_group } = setup;
         let config = folder.join(name).with_extension("conf");
         let log = folder.join(name).with_extension("log");
         // Use a file, because other users could read the password on a command line. Diskless sync is off
@@ -170,7 +170,7 @@ impl Server {
         // Redis refuses to start with a locale that is not installed.
         command.arg(config).current_dir(folder).env("LC_ALL", "C");
         command.stdout(output.try_clone()?).stderr(output);
-        let mut process = tether.spawn(&mut command).with_context(|| program.display().to_string())?;
+        let mut process = process_group.spawn(&mut command).with_context(|| program.display().to_string())?;
 
         let client = Client::open(setup.url(name)?)?;
         let timeouts =

@@ -9,7 +9,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use buyers::{Plan, RunId, Shop, Stepper, Tether};
+use buyers::{Plan, ProcessGroup, RunId, Shop, Stepper};
 use lock_api::Lock;
 use reqwest::header::HeaderMap;
 use service_core::breakpoints::BreakpointSettings;
@@ -38,13 +38,17 @@ pub(super) struct SeparateShop {
 
 impl SeparateShop {
     /// Runs this executable as a shop with its data in `folder`, and waits until it prints its URL.
-    pub(super) async fn start(folder: &Path, redis_url: &str, tether: &Tether) -> anyhow::Result<Self> {
+    pub(super) async fn start(
+        folder: &Path,
+        redis_url: &str,
+        process_group: &ProcessGroup,
+    ) -> anyhow::Result<Self> {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(std::env::current_exe()?);
         command.args(FREE_PORTS.split(' ')).arg("--data-dir").arg(folder.join("shop"));
         command.arg(format!("--session-ttl-ms={}", LOCK_TTL.as_millis()));
         command.env_clear().envs([("REDIS_URL", redis_url), ("RUST_LOG", "off")]).stdout(Stdio::piped());
-        let mut process = tether.spawn(&mut command).context("cannot start a second shop")?;
+        let mut process = process_group.spawn(&mut command).context("cannot start a second shop")?;
 
         let mut lines = BufReader::new(process.stdout.as_mut().context("stdout is a pipe")?).lines();
         let url = loop {

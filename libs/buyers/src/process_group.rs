@@ -1,4 +1,4 @@
-//! [`Tether`]: kills the child processes of a load test or a lab, however the parent exits.
+//! [`ProcessGroup`]: kills the child processes of a load test or a lab, however the parent exits.
 //!
 //! A process that gets `kill -9` cannot stop its children, but the kernel closes its pipes. So a watchdog
 //! shell waits for EOF on a pipe, and then kills its own process group, which the children have joined. They
@@ -15,12 +15,12 @@ const WATCHDOG_SCRIPT: &str = "read -r line; kill -s KILL 0";
 /// A process group that is killed when this is dropped, or when this process ends. Ctrl-C in a terminal does
 /// not reach it.
 #[derive(Debug)]
-pub struct Tether {
+pub struct ProcessGroup {
     /// Owns the pipe's write end, so dropping it triggers the kill.
     watchdog: Child,
 }
 
-impl Tether {
+impl ProcessGroup {
     /// Starts a group that contains only the watchdog.
     pub fn new() -> io::Result<Self> {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
