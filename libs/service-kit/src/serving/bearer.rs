@@ -22,7 +22,7 @@ pub fn authorization(token: &Secret) -> anyhow::Result<HeaderValue> {
 }
 
 /// Whether the request carries this bearer token. The comparison is constant-time.
-pub fn shows(headers: &HeaderMap, expected: &Secret) -> bool {
+pub fn has_token(headers: &HeaderMap, expected: &Secret) -> bool {
     let Some(authorization) = headers.get(header::AUTHORIZATION) else { return false };
     let Some(given) = parse_token(authorization.as_bytes()) else { return false };
     constant_time_eq(given, expected.expose().as_bytes())

@@ -30,7 +30,7 @@ pub(crate) struct Tokens {
 /// The health, metrics and OpenAPI routes stay open, because they reveal no lock or session.
 pub(super) async fn require_client_token(State(api): State<Api>, request: Request, next: Next) -> Response {
     let Tokens { client, admin } = &*api.tokens;
-    let has_token = |token| bearer::shows(request.headers(), token);
+    let has_token = |token| bearer::has_token(request.headers(), token);
     let is_client = client.as_ref().is_none_or(has_token);
     if is_client || admin.as_ref().is_some_and(has_token) {
         return next.run(request).await;
@@ -48,7 +48,7 @@ impl FromRequestParts<Api> for Admin {
         let Some(expected) = &api.tokens.admin else {
             return Err(ApiError::from(Problem::new(Reason::AdminDisabled, ADMIN_DISABLED)).into_response());
         };
-        if bearer::shows(&parts.headers, expected) {
+        if bearer::has_token(&parts.headers, expected) {
             Ok(Self)
         } else {
             Err(bearer::unauthorized(WRONG_ADMIN_TOKEN))

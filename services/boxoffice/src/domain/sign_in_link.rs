@@ -30,7 +30,7 @@ impl SignInLink {
 
     /// Returns the presenter's token if the request's bearer token is the code, unused and unexpired.
     pub(crate) fn redeem(&self, headers: &HeaderMap, now: Instant) -> Option<&Secret> {
-        let is_valid = now < self.expires_at && bearer::shows(headers, &self.code);
+        let is_valid = now < self.expires_at && bearer::has_token(headers, &self.code);
         if !is_valid {
             return None;
         }

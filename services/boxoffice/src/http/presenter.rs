@@ -34,7 +34,7 @@ pub(super) async fn authorize(State(token): State<Option<Secret>>, request: Requ
     // A request without a route continues, and gets 404.
     let is_open = path.is_none_or(|path| allowed_caller(request.method(), path, headers) == Caller::Anyone);
     match token {
-        Some(token) if !is_open && !bearer::shows(headers, &token) => bearer::unauthorized(&format!(
+        Some(token) if !is_open && !bearer::has_token(headers, &token) => bearer::unauthorized(&format!(
             "this needs the presenter's token (Authorization: Bearer …). {TOKEN_LOCATION_HINT}"
         )),
         None if !is_open && !is_local(request.version(), headers) => bearer::unauthorized(PUBLIC_URL_HINT),

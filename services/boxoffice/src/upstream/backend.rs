@@ -84,7 +84,7 @@ impl Backend {
     /// Like [`Self::view`], but also says why an instance of `service` cannot sell although it is up.
     pub(crate) fn view_with_sales_check(&self, service: &str) -> InstanceView {
         let view = self.view();
-        InstanceView { detail: view.detail.or_else(|| self.instance.hindrance(service)), ..view }
+        InstanceView { detail: view.detail.or_else(|| self.instance.why_unable(service)), ..view }
     }
 }
 

@@ -92,7 +92,7 @@ impl Instance {
     }
 
     /// Returns why an instance that is ready cannot do the work of `service`, as of its last check.
-    pub fn hindrance(&self, service: &str) -> Option<String> {
+    pub fn why_unable(&self, service: &str) -> Option<String> {
         let cannot_reach = self.health.lock().details.cannot_reach.clone();
         let wrong_service = why_wrong(service, self.actual_service.lock().as_deref());
         wrong_service.or(cannot_reach.map(|peer| format!("it cannot reach {peer}")))
