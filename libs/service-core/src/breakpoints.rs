@@ -52,7 +52,7 @@ impl BreakpointSettings {
 /// The settings under one name, and the progress of the request that uses them.
 #[derive(Debug)]
 struct State {
-    orders: BreakpointSettings,
+    settings: BreakpointSettings,
     valid_until: Instant,
     last_stop: Option<Stop>,
     has_dropped_reply: bool,
@@ -64,7 +64,7 @@ impl State {
     }
 
     fn waits_at(&self, breakpoint: &str) -> bool {
-        self.is_valid() && self.orders.wait_at.iter().any(|name| name == breakpoint)
+        self.is_valid() && self.settings.wait_at.iter().any(|name| name == breakpoint)
     }
 }
 
@@ -101,7 +101,7 @@ impl Breakpoints {
     pub(crate) fn configure(
         &self,
         name: String,
-        orders: BreakpointSettings,
+        settings: BreakpointSettings,
     ) -> Result<Option<Value>, Problem> {
         let mut states = self.states();
         let valid_until = Instant::now() + LEASE;
@@ -109,7 +109,7 @@ impl Breakpoints {
 
         if let Some(state) = states.get(&name) {
             state.send_modify(|state| {
-                state.orders = orders;
+                state.settings = settings;
                 state.valid_until = valid_until;
             });
             // Each waiting request holds one receiver.
@@ -123,7 +123,7 @@ impl Breakpoints {
             let detail = format!("at most {NAMES_MAX} requests can have breakpoints");
             return Err(Problem::busy("overloaded", LEASE).detail(detail));
         }
-        let state = State { orders, valid_until, last_stop: None, has_dropped_reply: false };
+        let state = State { settings, valid_until, last_stop: None, has_dropped_reply: false };
         states.insert(name, watch::Sender::new(state));
         Ok(None)
     }
@@ -133,7 +133,7 @@ impl Breakpoints {
         self.states()
             .values()
             .map(watch::Sender::borrow)
-            .any(|state| state.is_valid() && !state.orders.wait_at.is_empty())
+            .any(|state| state.is_valid() && !state.settings.wait_at.is_empty())
     }
 
     /// Returns the handle for a request whose header has this name.
@@ -184,7 +184,7 @@ impl Controlled {
                 if !state.waits_at(breakpoint) {
                     return;
                 }
-                if !state.orders.pause {
+                if !state.settings.pause {
                     pause_guard = None;
                 } else if pause_guard.is_none() {
                     pause_guard = Some(pause());
@@ -201,7 +201,7 @@ impl Controlled {
         let Some(state) = &self.state else { return false };
         state.send_if_modified(|state| {
             let should_drop =
-                state.orders.drop_reply_at.as_deref() == Some(point) && !state.has_dropped_reply;
+                state.settings.drop_reply_at.as_deref() == Some(point) && !state.has_dropped_reply;
             if should_drop {
                 state.has_dropped_reply = true;
             }
@@ -219,8 +219,8 @@ mod tests {
     use super::*;
 
     fn configure(breakpoints: &Breakpoints, wait_at: &str, pause: bool) -> Option<Value> {
-        let orders = BreakpointSettings { wait_at: vec![wait_at.to_owned()], pause, drop_reply_at: None };
-        breakpoints.configure("ana".to_owned(), orders).expect("the only name")
+        let settings = BreakpointSettings { wait_at: vec![wait_at.to_owned()], pause, drop_reply_at: None };
+        breakpoints.configure("ana".to_owned(), settings).expect("the only name")
     }
 
     #[tokio::test]

@@ -20,15 +20,15 @@ use crate::DEADLINE;
 /// request has reached the breakpoint.
 struct Recorder {
     shop: Shop,
-    orders: watch::Receiver<Vec<BreakpointSettings>>,
+    settings: watch::Receiver<Vec<BreakpointSettings>>,
 }
 
 impl Recorder {
     /// Starts a mock that responds to every breakpoint request with this status.
     async fn start(status: StatusCode) -> Self {
-        let (orders_tx, orders) = watch::channel(Vec::new());
-        let handler = move |Json(orders): Json<BreakpointSettings>| async move {
-            orders_tx.send_modify(|history| history.push(orders));
+        let (orders_tx, settings) = watch::channel(Vec::new());
+        let handler = move |Json(settings): Json<BreakpointSettings>| async move {
+            orders_tx.send_modify(|history| history.push(settings));
             (status, Json(None::<Step>))
         };
         let app = axum::Router::new().route("/v1/breakpoints/{name}", put(handler));
@@ -37,15 +37,16 @@ impl Recorder {
         let address = listener.local_addr().expect("an address");
         let shop = Shop::new(&format!("http://{address}")).expect("a client");
         tokio::spawn(axum::serve(listener, app).into_future());
-        Self { shop, orders }
+        Self { shop, settings }
     }
 
-    /// Waits until the shop has received these orders this many times.
-    async fn wait_for_orders(&mut self, orders: &BreakpointSettings, times: usize) {
-        let received =
-            self.orders.wait_for(|history| history.iter().filter(|entry| *entry == orders).count() >= times);
+    /// Waits until the shop has received these settings this many times.
+    async fn wait_for_settings(&mut self, settings: &BreakpointSettings, times: usize) {
+        let received = self
+            .settings
+            .wait_for(|history| history.iter().filter(|entry| *entry == settings).count() >= times);
         let is_received = matches!(timeout(DEADLINE, received).await, Ok(Ok(_)));
-        assert!(is_received, "expected {orders:?} {times} times, got {:?}", *self.orders.borrow());
+        assert!(is_received, "expected {settings:?} {times} times, got {:?}", *self.settings.borrow());
     }
 }
 
@@ -61,17 +62,17 @@ async fn the_latest_breakpoint_is_renewed_until_the_stepper_is_dropped() {
     let stepper = Stepper::start(&recorder.shop, "inventory", BreakpointSettings::at("lock"), request)
         .await
         .expect("a stepper");
-    assert_eq!(recorder.orders.borrow().first(), Some(&BreakpointSettings::at("lock")));
+    assert_eq!(recorder.settings.borrow().first(), Some(&BreakpointSettings::at("lock")));
 
     // The new settings arrive twice: immediately, and as a renewal.
     let paused = BreakpointSettings { pause: true, ..BreakpointSettings::at("read") };
-    stepper.set(paused.clone()).await.expect("new orders");
-    recorder.wait_for_orders(&paused, 2).await;
-    assert!(!recorder.orders.borrow().contains(&BreakpointSettings::default()));
+    stepper.set(paused.clone()).await.expect("new settings");
+    recorder.wait_for_settings(&paused, 2).await;
+    assert!(!recorder.settings.borrow().contains(&BreakpointSettings::default()));
 
     // The default settings remove the breakpoint.
     drop(stepper);
-    recorder.wait_for_orders(&BreakpointSettings::default(), 1).await;
+    recorder.wait_for_settings(&BreakpointSettings::default(), 1).await;
     timeout(DEADLINE, alive_rx)
         .await
         .expect("the request is stopped")
@@ -91,7 +92,7 @@ async fn a_refused_breakpoint_is_removed_and_its_request_is_not_sent() {
 
     assert!(matches!(result, Err(ShopError::Rejected { status: 403, .. })), "{result:?}");
     assert!(!is_sent);
-    recorder.wait_for_orders(&BreakpointSettings::default(), 1).await;
+    recorder.wait_for_settings(&BreakpointSettings::default(), 1).await;
 }
 
 #[tokio::test]

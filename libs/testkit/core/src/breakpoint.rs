@@ -81,7 +81,7 @@ impl Breakpoint {
     /// Lets the requests continue. Later requests pass without waiting.
     pub async fn release(self) {
         drop(self.release_tx);
-        self.renew_task.await.expect("the instances take the orders");
+        self.renew_task.await.expect("the instances take the settings");
     }
 
     /// Sets the breakpoint on each instance, and spawns the task that renews it.
@@ -89,23 +89,23 @@ impl Breakpoint {
         let http = crate::http_client();
         let name = uuid::Uuid::new_v4().to_string();
         let urls: Vec<_> = base_urls.iter().map(|url| format!("{url}/v1/breakpoints/{name}")).collect();
-        let orders = BreakpointSettings {
+        let settings = BreakpointSettings {
             wait_at: vec![point.to_owned()],
             pause: while_waiting == WhileWaiting::LetLockExpire,
             drop_reply_at: None,
         };
-        let waiting_count = send_orders(&http, &urls, &orders).await;
+        let waiting_count = send_settings(&http, &urls, &settings).await;
 
         let (waiting_tx, waiting) = watch::channel(waiting_count);
         let (release_tx, mut release_rx) = oneshot::channel();
         // One task sends all updates, so that a renewal cannot overtake the release.
         let renew_task = tokio::spawn(async move {
             while tokio::time::timeout(RENEW_INTERVAL, &mut release_rx).await.is_err() {
-                let waiting_count = send_orders(&http, &urls, &orders).await;
+                let waiting_count = send_settings(&http, &urls, &settings).await;
                 waiting_tx.send_replace(waiting_count);
             }
             // The default settings name no fault point, which releases the requests.
-            send_orders(&http, &urls, &BreakpointSettings::default()).await;
+            send_settings(&http, &urls, &BreakpointSettings::default()).await;
         });
 
         Self { point: point.to_owned(), name, waiting, release_tx, renew_task }
@@ -113,10 +113,10 @@ impl Breakpoint {
 }
 
 /// Sends the settings to each instance. Returns the total number of waiting requests.
-async fn send_orders(http: &reqwest::Client, urls: &[String], orders: &BreakpointSettings) -> u64 {
+async fn send_settings(http: &reqwest::Client, urls: &[String], settings: &BreakpointSettings) -> u64 {
     let mut waiting_count = 0;
     for url in urls {
-        let result = http.put(url).json(orders).send().await;
+        let result = http.put(url).json(settings).send().await;
         let response = result.and_then(Response::error_for_status).expect("an instance that allows faults");
         let report: Value = response.json().await.expect("JSON");
         waiting_count += report["waiting"].as_u64().unwrap_or(0);
