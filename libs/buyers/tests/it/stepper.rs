@@ -26,9 +26,9 @@ struct Recorder {
 impl Recorder {
     /// Starts a mock that responds to every breakpoint request with this status.
     async fn start(status: StatusCode) -> Self {
-        let (orders_tx, settings) = watch::channel(Vec::new());
+        let (settings_tx, settings) = watch::channel(Vec::new());
         let handler = move |Json(settings): Json<BreakpointSettings>| async move {
-            orders_tx.send_modify(|history| history.push(settings));
+            settings_tx.send_modify(|history| history.push(settings));
             (status, Json(None::<Step>))
         };
         let app = axum::Router::new().route("/v1/breakpoints/{name}", put(handler));

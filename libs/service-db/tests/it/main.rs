@@ -8,7 +8,6 @@ mod group_commit;
 mod names;
 mod outages;
 mod passwords;
-mod recipes;
 mod servers;
 mod settings;
 mod shared_database;

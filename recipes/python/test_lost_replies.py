@@ -81,7 +81,7 @@ def serve_shop(db, proxy_port, key_of, card=None, declines_after_timeout=False):
 def test_the_command_for_localstripe(db, key_of, flag, status, verdict):
     page = (manual.DOCS / "your-service.md").read_text()
     [command] = re.findall(
-        r"^```sh by=.ci/recipes/test_lost_replies.py\nloadtest (.*?)^```", page, re.S | re.M
+        r"^```sh by=recipes/python/test_lost_replies.py\nloadtest (.*?)^```", page, re.S | re.M
     )
     port = free_port()
     with localstripe() as stub_port, serve_shop(db, port, key_of, "pm_card_visa") as shop_url:

@@ -60,7 +60,7 @@ pub(super) fn snippets() -> BTreeMap<String, Vec<PathBuf>> {
 
 /// Returns each documentation file's path, relative to the repository, and its prose.
 fn pages() -> Vec<(PathBuf, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut paths = DOCUMENTATION_PATHS.map(|place| root.join(place)).to_vec();
     let mut pages = Vec::new();
     while let Some(path) = paths.pop() {
