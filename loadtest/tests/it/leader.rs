@@ -128,8 +128,11 @@ async fn a_session_that_ends_during_the_election_leaves_the_held_lock_untested()
     let args = format!("compare --experiments leader-fails --target {proxy}");
     let (status, output) = loadtest(&args, dir.path()).await;
 
-    assert_eq!(status, Some(exit::OK), "{output}");
-    assert!(has_phrase(&output, "untested (the lock's leader fails, with lock alone)"), "{output}");
+    // Both sides run with the short TTL. The report has each one's checks, responses and election times.
+    let report = std::fs::read_to_string(dir.path().join("report.json"));
+    let evidence = format!("{output}\n{report:?}\n{:#?}", target.shop.topology().await);
+    assert_eq!(status, Some(exit::OK), "{evidence}");
+    assert!(has_phrase(&output, "untested (the lock's leader fails, with lock alone)"), "{evidence}");
 }
 
 /// Starts a proxy that confirms the partition of a held lock's leader only after the holder's session has

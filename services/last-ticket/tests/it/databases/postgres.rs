@@ -65,7 +65,8 @@ async fn assert_all_succeed(api: &ApiClient, strategy: Strategy, name: &str, sea
     });
 
     let records = Crowd::start(&api.shop, orders.collect(), RetryPolicy::AfterStall).last_records().await;
-    assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}");
+    // A record has its times and its problem, which names the service that failed.
+    assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}: {records:#?}");
     assert_audit_passes(&api.settled_audit(&event).await);
 }
 
