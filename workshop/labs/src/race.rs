@@ -129,27 +129,28 @@ pub(crate) async fn distributed_lock(harness: &Harness) -> anyhow::Result<RightG
     harness.print_text(CROWD).await?;
     let sold = compare_with_lock(harness, Strategy::None, [NO_LOCK, LOCK]).await?;
 
-    let wait = median_wait(harness).await?;
-    let took = format_duration(wait);
-    let result = tr!(
-        harness.lang,
-        "In another sale, buyers came one at a time. A typical one waited {took} for the lock.",
-        "En otra venta, los compradores llegaron de uno en uno. Uno típico esperó el bloqueo {took}."
-    );
-    harness.pager.print(&paragraph(&result)).await?;
+    if let Some(wait) = median_wait(harness).await? {
+        let took = format_duration(wait);
+        let result = tr!(
+            harness.lang,
+            "In another sale, buyers came one at a time. A typical one waited {took} for the lock.",
+            "En otra venta, los compradores llegaron de uno en uno. Uno típico esperó el bloqueo {took}."
+        );
+        harness.pager.print(&paragraph(&result)).await?;
+    }
     Ok(sold.and(Ok(GUESS_EXACTLY_TEN)))
 }
 
-/// Returns the median wait for an uncontended lock.
-async fn median_wait(harness: &Harness) -> anyhow::Result<Duration> {
+/// Returns the median wait for an uncontended lock, or `None` if no response has timings.
+async fn median_wait(harness: &Harness) -> anyhow::Result<Option<Duration>> {
     let plan = sale("speed", Strategy::Raft, SEQUENTIAL_BUYERS);
     let plan = harness.create_event(Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan }).await?;
     let mut waits_ms = Vec::new();
     for buyer in 0..SEQUENTIAL_BUYERS {
         let (response, _) = harness.buy(&plan.burst_order(buyer)).await;
-        waits_ms.push(response.timings.map_or(0.0, |timings| timings.lock_wait_ms));
+        waits_ms.extend(response.timings.map(|timings| timings.lock_wait_ms));
     }
-    Ok(Duration::from_secs_f64(median(waits_ms.iter().copied()) / 1000.0))
+    Ok((!waits_ms.is_empty()).then(|| Duration::from_secs_f64(median(waits_ms) / 1000.0)))
 }
 
 /// Lab 8: a lock that is released before the write protects nothing.
