@@ -98,7 +98,7 @@ services:
         [ -s /secrets/pgpass ] || printf 'postgres:5432:*:last_ticket:%s\n' "$$(cat /secrets/postgres)" >/secrets/pgpass
 
   postgres:
-    image: postgres:17-trixie
+    image: postgres:17-trixie # a later major version cannot open the volume of this one
     restart: unless-stopped
     attach: false
     depends_on: *after-secrets

@@ -337,9 +337,7 @@ function replaceClock() {
       return (date = read()) => format?.call(this)(date);
     },
   });
-  // en: Node.js 18 refuses an assignment to this property.
-  // es: Node.js 18 rechaza una asignación a esta propiedad.
-  Object.defineProperty(performance, "now", { value: () => read() - startMs, writable: true });
+  performance.now = () => read() - startMs;
   process.uptime = () => performance.now() / 1000;
   const hrtime = ([seconds, nanos] = [0, 0]) => {
     const ms = read() - seconds * 1000 - nanos / 1e6;

@@ -30,7 +30,7 @@ pub(super) struct Runtime {
     executables: &'static [&'static str],
     /// What `--version` prints before the number.
     version_prefix: &'static str,
-    /// The major and minor number of the first version that can load the helper.
+    /// The major and minor number of the first version that the helper is written for.
     works_from: [u32; 2],
     /// The version that the manual asks for.
     supported_from: &'static str,
@@ -52,7 +52,7 @@ static RUNTIMES: [Runtime; 3] = [
         name: "Node.js",
         executables: &["node", "nodejs"],
         version_prefix: "v",
-        works_from: [16, 14], // `scheduler` of `node:timers/promises`
+        works_from: [26, 0],
         supported_from: "26",
         website: "https://nodejs.org",
     },

@@ -27,6 +27,7 @@ fn init_and_the_judge_name_an_old_version_the_needed_one_and_the_ways_to_continu
     let cases = [
         ("python", "python3", "Python 3.6.15", "Python 3.6.15", "Python 3.8"),
         ("javascript", "node", "v12.22.6", "Node.js 12.22.6", "Node.js 26"),
+        ("javascript", "node", "v24.11.0", "Node.js 24.11.0", "Node.js 26"),
         ("rust", "cargo", "cargo 1.62.1 (a748cf5a3 2022-06-08)", "Rust 1.62.1", "Rust 1.100"),
     ];
 
@@ -54,7 +55,7 @@ fn a_version_that_works_or_cannot_be_read_is_not_blamed() {
         ("python", "python3", "Python 3.10.0rc1"),
         ("python", "python3", "pyenv 2.3.1"),
         ("python", "python3", ""),
-        ("javascript", "node", "v16.14.2"),
+        ("javascript", "node", "v26.0.0"),
         ("rust", "cargo", "cargo 1.100.1"),
         ("rust", "cargo", "cargo 1.100.0-nightly"),
     ];
