@@ -34,7 +34,7 @@ pub(crate) fn add_to(error: &mut clap::Error) {
         return;
     }
 
-    let flag = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let flag = error.get(ContextKind::InvalidArg).map_or_default(ToString::to_string);
     let entry = TIPS.iter().find(|(flags, _)| flags.split(' ').any(|name| name == flag));
     if entry.is_some() {
         error.remove(ContextKind::SuggestedArg);

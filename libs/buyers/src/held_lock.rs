@@ -152,7 +152,7 @@ impl Round<'_> {
     /// Returns the end of a member's Raft log, or no entries if it cannot be read.
     async fn read_log(&self, member: u64) -> Vec<LoggedEntry> {
         let logs = self.shop.raft_logs().await.unwrap_or_default();
-        logs.into_iter().find(|log| log.id == member).map(|log| log.entries).unwrap_or_default()
+        logs.into_iter().find(|log| log.id == member).map_or_default(|log| log.entries)
     }
 
     /// Like [`Self::read_log`], for the member that has committed the most. That needs no leader.

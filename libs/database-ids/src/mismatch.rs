@@ -153,7 +153,7 @@ fn older_copy(service: Service, instances: &[&Ids], replaced: &BTreeSet<Service>
         !is_behind_witness && !replaced.contains(other) && witnesses_against(*other).is_empty()
     };
     let suspects = list(Service::ALL.into_iter().filter(may_be_as_old));
-    let suspicion = suspects.map(|names| format!(" ({names} may lack them too)")).unwrap_or_default();
+    let suspicion = suspects.map_or_default(|names| format!(" ({names} may lack them too)"));
     Some(format!("the database of {service} is an older copy without the latest sales of {names}{suspicion}"))
 }
 

@@ -4,7 +4,6 @@
 //! moment. The periodic comparison makes `/readyz` and the log tell the operator before a buyer notices, and
 //! delivers the marks after the last sale.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
@@ -88,7 +87,7 @@ impl Partners {
             let compare = || async {
                 partners.tick().await;
                 partners.compare_with(&callees).await;
-                Ok::<_, Infallible>(())
+                Ok::<_, !>(())
             };
             let follow_queue = async {
                 loop {

@@ -88,8 +88,8 @@ impl Help {
     fn short_help(&self, command: Command) -> Command {
         let name = command.get_bin_name().unwrap_or(command.get_name()).to_owned();
         let summary = self.summaries.iter().find(|summary| summary.command == name);
-        let flags = summary.map(|summary| summary.flags).unwrap_or_default();
-        let examples = summary.map(|summary| summary.examples).unwrap_or_default();
+        let flags = summary.map_or_default(|summary| summary.flags);
+        let examples = summary.map_or_default(|summary| summary.examples);
 
         // Hide all flags, and then show those that the summary lists.
         let mut command = command.mut_args(|arg| if arg.is_positional() { arg } else { arg.hide(true) });

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// How long a purchase may run step by step.
-pub const TIME_MAX: Duration = Duration::from_secs(30 * 60);
+pub const TIME_MAX: Duration = Duration::from_mins(30);
 
 /// The breakpoints in their order. Each is named after the step before it. The first three are inside a
 /// critical section.

@@ -54,13 +54,13 @@ impl<'a> Field<'a> {
 
     /// Returns the last key of the path.
     pub(crate) fn name(&self) -> &str {
-        self.path.last().map_or("", String::as_str)
+        self.path.last().map_or_default(String::as_str)
     }
 
     /// Creates an error that says where this value was set.
     pub(crate) fn invalid(&self, why: impl Display) -> Failure {
         // The scenario generated from the shorthand options renames two of them.
-        let option = match self.path.get(1).map_or("", String::as_str) {
+        let option = match self.path.get(1).map_or_default(String::as_str) {
             "maxDuration" => "duration",
             "startVUs" => "vus",
             option => option,

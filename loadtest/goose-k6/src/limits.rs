@@ -14,7 +14,7 @@ pub(crate) const STAGES: usize = 1000;
 /// The highest iteration rate of an arrival-rate scenario.
 pub(crate) const ARRIVALS_PER_S: f64 = 1e6;
 /// The longest duration in an option, a timer or a `sleep`.
-pub(crate) const DURATION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+pub(crate) const DURATION: Duration = Duration::from_hours(30 * 24);
 /// The timeout for one VU's init code.
 pub(crate) const INIT_TIMEOUT: Duration = Duration::from_secs(120);
 

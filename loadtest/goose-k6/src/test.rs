@@ -197,7 +197,7 @@ impl Test {
         if scenario.is_some() && self.check_not_stopped().is_err() {
             return;
         }
-        let now = self.load.get().map(|load| load.start.elapsed()).unwrap_or_default();
+        let now = self.load.get().map_or_default(|load| load.start.elapsed());
         self.meetings.report(self.users(), scenario, vu, event, now);
     }
 

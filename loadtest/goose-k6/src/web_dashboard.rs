@@ -90,7 +90,7 @@ fn take_settings(args: &mut RunArgs) -> BTreeMap<String, Setting> {
         let enabled = Setting { label: DASHBOARD.to_owned(), value: "true".to_owned() };
         settings.insert(ENABLED_KEY.to_owned(), enabled);
 
-        let query = output.split_once('=').map_or("", |(_, query)| query);
+        let query = output.split_once('=').map_or_default(|(_, query)| query);
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
             let value = percent_decode_str(value).decode_utf8_lossy().into_owned();

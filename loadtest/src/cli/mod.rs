@@ -99,6 +99,8 @@ docs/reference/k6.md lists what is supported.";
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use clap::{CommandFactory as _, ValueEnum as _};
     use ticketing_types::Strategy;
 
@@ -125,7 +127,7 @@ mod tests {
         assert_eq!(args.widen_ms, 0);
 
         let command = testkit::parse_flags::<Args>(["loadtest", "compare", "--strategies", "all"]).command;
-        assert!(matches!(command, Command::Compare(args) if args.strategies == Strategy::ALL));
+        assert_matches!(command, Command::Compare(args) if args.strategies == Strategy::ALL);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use ticketing_types::{Invalid, Strategy};
 
 use crate::experiment::Experiment;
 
-const DURATION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const DURATION_MAX: Duration = Duration::from_hours(30 * 24);
 const MEASURING_TIME_MAX: Duration = Duration::from_secs(600);
 /// The highest arrival rate, in buyers per second.
 const RATE_MAX: u32 = 1000;

@@ -79,7 +79,7 @@ fn summarize_checks(checks: &[Check]) -> String {
             counts.push(format!("{count} {word}"));
         }
     }
-    let ending = ending.map(|sentence| format!("{sentence} ")).unwrap_or_default();
+    let ending = ending.map_or_default(|sentence| format!("{sentence} "));
     format!("{ending}{}: {}.", plural(thresholds.len(), "threshold"), counts.join(", "))
 }
 

@@ -91,7 +91,7 @@ impl Purchases {
     ) -> Result<UncountedRequest, Box<TransactionError>> {
         // goose's own client would follow redirects and use the proxy environment variables.
         user.client = self.shop.http().clone();
-        let timeout = self.timeout.saturating_sub(planned.map(|at| at.elapsed()).unwrap_or_default());
+        let timeout = self.timeout.saturating_sub(planned.map_or_default(|at| at.elapsed()));
         let request = GooseRequest::builder()
             .method(GooseMethod::Post)
             .path(Order::PATH)

@@ -1,5 +1,6 @@
 //! How `loadtest` handles signals, proxy and other environment variables, and passwords in URLs.
 
+use std::assert_matches;
 use std::process::Stdio;
 
 use testkit::DEADLINE;
@@ -140,7 +141,7 @@ async fn a_variable_of_another_project_is_named_or_ignored() {
         let mut command = command(args, dir.path());
         command.env(variable, format!("{scheme}://me:hunter2@127.0.0.1:{port}")).env("PUBLIC_URL", "/app");
         let (status, output) = run(&mut command).await;
-        assert!(matches!(status, Some(exit::OK | exit::UNKNOWN)), "{args}");
+        assert_matches!(status, Some(exit::OK | exit::UNKNOWN), "{args}");
         assert!(!output.contains("hunter2"), "{args}");
         assert_eq!(output.contains(&format!("environment variable {variable}")), is_named, "{args}");
     }

@@ -3,7 +3,7 @@
 //! Reading is cancel-safe, because a partial frame stays in the buffer. The length is checked before
 //! allocating, and the buffer grows with the bytes received, not with the declared length.
 
-use std::{convert::Infallible, io};
+use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::Serialize;
@@ -107,19 +107,19 @@ struct Append<'a>(&'a mut BytesMut);
 
 impl postcard::ser_flavors::Flavor for Append<'_> {
     type Output = ();
-    type PushError = Infallible;
-    type FinalizeError = Infallible;
+    type PushError = !;
+    type FinalizeError = !;
 
-    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
+    fn try_push(&mut self, byte: u8) -> Result<(), !> {
         self.try_extend(&[byte])
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), !> {
         self.0.extend_from_slice(bytes);
         Ok(())
     }
 
-    fn finalize(self) -> Result<(), Infallible> {
+    fn finalize(self) -> Result<(), !> {
         Ok(())
     }
 }

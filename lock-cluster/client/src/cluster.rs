@@ -147,7 +147,7 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Invalid`] if the floor is below the backup's tokens. Nothing is changed then.
     pub async fn restore(&self, backup: &Backup, token_floor: Option<u64>) -> Result<Restored, LockError> {
-        let query = token_floor.map(|floor| format!("?token_floor={floor}")).unwrap_or_default();
+        let query = token_floor.map_or_default(|floor| format!("?token_floor={floor}"));
         self.call_leader(Method::POST, &format!("/v1/cluster/restore{query}"), Some(backup), REQUEST_TIMEOUTS)
             .await
     }

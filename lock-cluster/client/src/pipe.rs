@@ -15,7 +15,6 @@
 //! last connection closes.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io;
 use std::ops::RangeToInclusive;
 use std::pin::Pin;
@@ -116,7 +115,7 @@ async fn run<Io, F>(
     mut calls: PendingCalls,
     liveness: &LivenessCheck,
     reconnect: impl Fn() -> F,
-) -> io::Result<Infallible>
+) -> io::Result<!>
 where
     Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     F: Future<Output = Option<Io>>,

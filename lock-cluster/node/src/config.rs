@@ -278,6 +278,8 @@ pub enum ConfigError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn loopback_config() -> NodeConfig {
@@ -309,14 +311,14 @@ mod tests {
 
         let mut listening_everywhere = loopback_config();
         listening_everywhere.peer_addr = "0.0.0.0:8601".parse().unwrap();
-        assert!(matches!(listening_everywhere.validate(), Err(ConfigError::OpenPeerPort(_))));
+        assert_matches!(listening_everywhere.validate(), Err(ConfigError::OpenPeerPort(_)));
     }
 
     #[test]
     fn a_node_must_be_one_of_its_members_and_each_member_once() {
         let mut unlisted = loopback_config();
         unlisted.id = 9;
-        assert!(matches!(unlisted.validate(), Err(ConfigError::NotAMember { id: 9, .. })));
+        assert_matches!(unlisted.validate(), Err(ConfigError::NotAMember { id: 9, .. }));
 
         let mut duplicate = loopback_config();
         duplicate.members.push(duplicate.members[0].clone());
@@ -348,7 +350,7 @@ mod tests {
         ];
         for (text, cause) in cases {
             let error = text.parse::<Member>().unwrap_err();
-            assert!(matches!(&error, ConfigError::MalformedMember { text: given, .. } if given == text));
+            assert_matches!(&error, ConfigError::MalformedMember { text: given, .. } if given == text);
             let message = error.to_string();
             assert!(message.starts_with("expected ID=PEER_HOST:PORT,CLIENT_HOST:PORT"), "{message}");
             assert!(message.contains(cause), "{message}");

@@ -30,7 +30,7 @@ impl Plan {
     /// The command that repeats this run.
     pub fn replay_command(&self) -> String {
         let Self { seed, nodes, clients, virtual_seconds, readable: _, plant } = self;
-        let plant = plant.map(|plant| format!(" --plant {plant}")).unwrap_or_default();
+        let plant = plant.map_or_default(|plant| format!(" --plant {plant}"));
         format!(
             "cargo run -p lock-sim -- replay --trace --seed {seed} --nodes {nodes} --clients {clients} \
              --virtual-seconds {virtual_seconds}{plant}"
@@ -55,7 +55,7 @@ pub enum Plant {
 impl std::fmt::Display for Plant {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let value = clap::ValueEnum::to_possible_value(self);
-        f.write_str(value.as_ref().map_or("", |value| value.get_name()))
+        f.write_str(value.as_ref().map_or_default(|value| value.get_name()))
     }
 }
 

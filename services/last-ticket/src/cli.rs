@@ -91,8 +91,7 @@ impl Args {
                 .map(|(url, _)| without_password(url) + &self.variables.source("DATABASE_URL")),
             Some(_) => None,
         };
-        let data_note =
-            location.map(|location| format!(" Data is stored in {location}.")).unwrap_or_default();
+        let data_note = location.map_or_default(|location| format!(" Data is stored in {location}."));
         Some(format!("Settings come from these environment variables: {names}.{data_note}"))
     }
 }

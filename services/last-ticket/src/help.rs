@@ -138,7 +138,7 @@ pub(crate) const HELP: Help = Help {
 /// Adds a tip if `--lang` has a value of `--language`, or the reverse.
 pub(crate) fn suggest_other_language_flag(error: &mut clap::Error, arguments: &[OsString]) {
     let has_both_flags = arguments.iter().any(|word| word == "workshop" || word == "exercise");
-    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let context = |kind| error.get(kind).map_or_default(ToString::to_string);
     let flag = context(ContextKind::InvalidArg);
     let value = context(ContextKind::InvalidValue);
 

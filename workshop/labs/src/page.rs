@@ -78,7 +78,7 @@ fn section(text: &str, position: usize) -> &str {
 }
 
 fn without_first_line(text: &str) -> &str {
-    text.split_once('\n').map_or("", |(_, rest)| rest)
+    text.split_once('\n').map_or_default(|(_, rest)| rest)
 }
 
 /// Returns the block quote as one line.

@@ -60,7 +60,7 @@ impl Failover {
 
 /// Returns the longest gap between consecutive sales that ends after `partition_ms`. `sales_ms` is sorted.
 fn longest_pause_after(sales_ms: &[f64], partition_ms: f64) -> Option<Pause> {
-    let gaps = sales_ms.windows(2).map(|pair| (pair[0], pair[1]));
+    let gaps = sales_ms.array_windows().map(|&[from_ms, to_ms]| (from_ms, to_ms));
     gaps.filter(|&(_, to_ms)| to_ms > partition_ms)
         .map(|(from_ms, to_ms)| Pause { from_ms, length_ms: to_ms - from_ms })
         .max_by(|a, b| a.length_ms.total_cmp(&b.length_ms))

@@ -87,7 +87,7 @@ impl Shop {
         effect: &str,
     ) -> Result<(), ShopError> {
         // `arm` puts the point at the end of its URL, so a query can be appended to it.
-        let query = owner.map(|owner| format!("?page={}", owner.name)).unwrap_or_default();
+        let query = owner.map_or_default(|owner| format!("?page={}", owner.name));
         self.arm(&format!("{point}{query}"), effect).await
     }
 }

@@ -6,6 +6,7 @@
 mod stepper;
 mod toy;
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use buyers::{Plan, Progress, RoundReport, RunId, Shop, StormPlan, Verdict, round};
@@ -116,7 +117,7 @@ async fn an_unavailable_strategy_is_an_error_instead_of_a_verdict() {
 
     let error =
         round::run(&shop, &plan(Strategy::Raft), &Progress::default()).await.expect_err("nothing to run");
-    assert!(matches!(error, buyers::ShopError::StrategyUnavailable { .. }), "{error}");
+    assert_matches!(error, buyers::ShopError::StrategyUnavailable { .. }, "{error}");
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! A [`Stepper`] pauses one request at a breakpoint in the shop. These tests check what it sends to a mock.
 //! The labs and `loadtest` test it with a real shop.
 
+use std::assert_matches;
 use std::future::pending;
 use std::time::Duration;
 
@@ -90,7 +91,7 @@ async fn a_refused_breakpoint_is_removed_and_its_request_is_not_sent() {
 
     let result = Stepper::start(&recorder.shop, "inventory", BreakpointSettings::at("read"), request).await;
 
-    assert!(matches!(result, Err(ShopError::Rejected { status: 403, .. })), "{result:?}");
+    assert_matches!(result, Err(ShopError::Rejected { status: 403, .. }));
     assert!(!is_sent);
     recorder.wait_for_settings(&BreakpointSettings::default(), 1).await;
 }

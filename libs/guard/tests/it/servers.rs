@@ -1,6 +1,7 @@
 //! Redis, etcd and Consul under production conditions: several members, passwords, connection limits and
 //! restarts.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -138,8 +139,9 @@ async fn an_empty_url_counts_as_not_configured() {
         consul_url: empty,
     });
     for strategy in [Strategy::Redis, Strategy::Etcd, Strategy::Consul] {
-        assert!(
-            matches!(lock_and_release(&guards, strategy).await, Err(GuardError::NotConfigured(_))),
+        assert_matches!(
+            lock_and_release(&guards, strategy).await,
+            Err(GuardError::NotConfigured(_)),
             "{strategy}"
         );
     }

@@ -1,5 +1,6 @@
 //! Tests that lock requests fail promptly if Redis, etcd or Consul is down, hangs or speaks another protocol.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -32,7 +33,7 @@ pub(crate) fn guards_at(address: &str) -> Guards {
 /// Asserts that a lock request fails with an error that names the strategy.
 async fn assert_unavailable(guards: &Guards, strategy: Strategy, scenario: &str) {
     let error = guards.enter(strategy, &["event/a".to_owned()], WAIT).await.expect_err(scenario);
-    assert!(matches!(error, GuardError::Unavailable { .. }), "{strategy}, {scenario}: {error}");
+    assert_matches!(error, GuardError::Unavailable { .. }, "{strategy}, {scenario}: {error}");
     let (slug, detail, _) = error.response_parts();
     assert_eq!(slug, "strategy-unavailable");
     assert!(detail.contains(strategy.name()), "{detail}");

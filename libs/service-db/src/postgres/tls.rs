@@ -158,6 +158,8 @@ fn is_pem(path_or_pem: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -166,7 +168,7 @@ mod tests {
         let tls = |mode, root_cert| Tls::new(Some(mode), root_cert, None, None, Some(home.path())).unwrap();
         assert!(!tls("require", None).checks_certificate());
         assert!(tls("require", Some("ca.crt")).checks_certificate());
-        assert!(matches!(tls("require", Some("ca.crt")).mode, PgSslMode::VerifyCa));
+        assert_matches!(tls("require", Some("ca.crt")).mode, PgSslMode::VerifyCa);
 
         std::fs::create_dir(home.path().join(".postgresql")).unwrap();
         std::fs::write(home.path().join(".postgresql/root.crt"), "").unwrap();

@@ -67,7 +67,7 @@ impl CallError {
 
     /// Returns the slug of the problem, or "".
     pub fn slug(&self) -> &str {
-        self.problem().map_or("", |problem| problem.slug.as_ref())
+        self.problem().map_or_default(|problem| problem.slug.as_ref())
     }
 }
 

@@ -12,7 +12,6 @@
 //! HTTP/1.1 only: if a connection is lost, one request is lost, not hundreds.
 
 use std::{
-    convert::Infallible,
     io,
     net::SocketAddr,
     pin::Pin,
@@ -298,7 +297,7 @@ impl RequestHandler {
     fn handle(
         &self,
         mut request: Request<Incoming>,
-    ) -> impl Future<Output = Result<Response<ResponseBody>, Infallible>> + use<> {
+    ) -> impl Future<Output = Result<Response<ResponseBody>, !>> + use<> {
         // Mark the connection as busy. If there is a body, `service/layers.rs` does that after reading it.
         if request.body().is_end_stream() {
             self.slot.work();

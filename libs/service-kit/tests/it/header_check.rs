@@ -1,5 +1,6 @@
 //! Tests when a [`HeaderCheck`] runs.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 
@@ -90,7 +91,7 @@ async fn no_write_is_sent_before_a_response_has_passed_the_check() {
 
     peer.identify().await;
     let error = peer.put("/").send::<()>().await.unwrap_err();
-    assert!(matches!(error, CallError::Busy { .. }), "{error}");
+    assert_matches!(error, CallError::Busy { .. }, "{error}");
     assert_eq!(writes.load(SeqCst), 0);
 
     rejects.store(false, SeqCst);
@@ -99,6 +100,6 @@ async fn no_write_is_sent_before_a_response_has_passed_the_check() {
     // Later writes need no extra request, so only their own responses are checked.
     rejects.store(true, SeqCst);
     let error = peer.put("/").send::<()>().await.unwrap_err();
-    assert!(matches!(error, CallError::Unknown { .. }), "{error}");
+    assert_matches!(error, CallError::Unknown { .. }, "{error}");
     assert_eq!(writes.load(SeqCst), 2);
 }

@@ -1,5 +1,6 @@
 //! Tests load balancing and failover across a fixed list of instances.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use axum::extract::State;
@@ -188,7 +189,7 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_responds
             (Ok(0), Err(error)) | (Err(error), Ok(0)) => error,
             results => panic!("two calls at once must go to two instances: {results:?}"),
         };
-        assert!(matches!(error, CallError::Unknown { .. }), "{error}");
+        assert_matches!(error, CallError::Unknown { .. }, "{error}");
         assert_eq!(statuses(&peer)[1], Status::Silent);
 
         one_frozen.modes[1].send_replace(Mode::Healthy);
@@ -238,8 +239,7 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
 
         // If the wrong URL is the only one, the call fails with the same reason.
         let error = call(&new_peer(&[wrong_url])).await.unwrap_err();
-        assert!(
-            matches!(&error, CallError::Unreachable { reason, .. } if reason.contains(&expected_reason)),
+        assert_matches!(&error, CallError::Unreachable { reason, .. } if reason.contains(&expected_reason),
             "{error}"
         );
     }

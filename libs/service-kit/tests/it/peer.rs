@@ -1,5 +1,6 @@
 //! Tests how `Peer` classifies and retries calls: done, rejected, busy or unknown.
 
+use std::assert_matches;
 use std::{
     sync::{
         Arc,
@@ -39,7 +40,7 @@ async fn an_instance_that_refuses_connections_is_passed_over() {
 #[tokio::test]
 async fn a_refused_connection_is_reported_as_unreachable() {
     let error = peer(&[&unreachable_url()]).get("/").send::<Value>().await.unwrap_err();
-    assert!(matches!(error, CallError::Unreachable { .. }), "{error}");
+    assert_matches!(error, CallError::Unreachable { .. }, "{error}");
 }
 
 #[tokio::test]
@@ -70,7 +71,7 @@ async fn a_timeout_is_an_unknown_outcome_and_cancels_the_request() {
     for url in local_and_network_urls(&demo) {
         let peer = peer(&[&url]);
         let error = peer.get("/").timeout(Duration::from_millis(100)).send::<()>().await.unwrap_err();
-        assert!(matches!(error, CallError::Unknown { .. }), "{error}");
+        assert_matches!(error, CallError::Unknown { .. }, "{error}");
         testkit::eventually(DEADLINE, "the request to end", async || {
             (Arc::strong_count(&requests) == count_when_idle).then_some(())
         })
@@ -116,9 +117,9 @@ async fn a_503_with_retry_after_is_busy_and_without_it_unknown() {
     for url in local_and_network_urls(&demo) {
         let peer = peer(&[&url]);
         let busy = peer.get("/busy").send::<()>().await.unwrap_err();
-        assert!(matches!(busy, CallError::Busy { .. }), "{busy}");
+        assert_matches!(busy, CallError::Busy { .. }, "{busy}");
         let unknown = peer.get("/bare-503").send::<()>().await.unwrap_err();
-        assert!(matches!(unknown, CallError::Unknown { .. }), "{unknown}");
+        assert_matches!(unknown, CallError::Unknown { .. }, "{unknown}");
     }
 }
 
@@ -163,7 +164,7 @@ async fn a_busy_response_does_not_resolve_an_earlier_unknown_outcome() {
     let peer = peer(&[&demo.url]);
 
     let error = peer.put("/work/1").retry_for::<Value>(Duration::from_millis(500)).await.unwrap_err();
-    assert!(matches!(error, CallError::Unknown { .. }), "{error}");
+    assert_matches!(error, CallError::Unknown { .. }, "{error}");
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Tests `ReservedPort`, which holds a port before its server starts, and the errors for an unusable port.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 
@@ -40,5 +41,5 @@ async fn a_request_to_a_reserved_port_never_reaches_another_program() {
     // After the server has stopped, another program takes the port.
     let _other_program = TcpListener::bind(addr).unwrap();
     let result = request.send(&http_client(), &url, DEADLINE).await;
-    assert!(matches!(result, Err(NoResponse::NotSent(_))), "{result:?}");
+    assert_matches!(result, Err(NoResponse::NotSent(_)));
 }

@@ -7,7 +7,6 @@
 //! 3. Each writes its last byte, or the whole request if it has no body. This takes so little work that the
 //!    requests complete almost simultaneously.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -181,12 +180,9 @@ impl Drop for OpenRequest {
 
 impl Body for HeldBody {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         // The first frame has everything but the last byte.
         let mut size = self.unsent.len().saturating_sub(1);
         if size == 0 {

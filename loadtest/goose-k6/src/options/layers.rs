@@ -23,7 +23,7 @@ pub(super) fn merge<'a>(
     warn: &dyn Fn(String),
 ) -> Result<(Value, Origins), Failure> {
     let layers = [
-        config::read(args, warn)?.map(|(options, file)| layer(options, &file)).unwrap_or_default(),
+        config::read(args, warn)?.map_or_default(|(options, file)| layer(options, &file)),
         layer(exported, &Origin::Script),
         variables::read(args, names, warn)?,
         layer(flags(args), &Origin::Flag),

@@ -106,8 +106,8 @@ impl Transfer {
         let Self { reply, sent, .. } = self;
         Exchange {
             request_url: self.first_url.clone(),
-            request_headers: sent.first().map(|first| first.headers.clone()).unwrap_or_default(),
-            request_body: sent.first().map(|first| first.body.clone()).unwrap_or_default(),
+            request_headers: sent.first().map_or_default(|first| first.headers.clone()),
+            request_body: sent.first().map_or_default(|first| first.body.clone()),
             redirects: self.redirects.clone(),
             url: self.params.url.clone(),
             status: reply.status,

@@ -67,7 +67,7 @@ impl Params {
     pub(crate) fn read_jar(&mut self) {
         // Most jars are empty, which saves parsing the URL.
         let url = if self.jar.is_empty() { None } else { Url::parse(&self.url).ok() };
-        self.jar_cookies = url.map(|url| self.jar.get(&url)).unwrap_or_default();
+        self.jar_cookies = url.map_or_default(|url| self.jar.get(&url));
     }
 
     pub(super) fn name(&self) -> Option<&str> {

@@ -163,7 +163,7 @@ impl<'a> LiveView<'a> {
             String::new()
         };
         let median = |name, ms: Option<Percentiles>| {
-            ms.map(|ms| format!("median {name} {} ms, ", time(ms.p50))).unwrap_or_default()
+            ms.map_or_default(|ms| format!("median {name} {} ms, ", time(ms.p50)))
         };
         let medians =
             median(TIME_TO_TICKET, snapshot.ticket_ms) + &median(TIME_TO_SOLD_OUT, snapshot.sold_out_ms);

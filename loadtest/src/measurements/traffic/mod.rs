@@ -223,7 +223,7 @@ mod tests {
                 .map(|at| (at - opens + 1e-6).rem_euclid(run_s as f64));
             let mut since_opening: Vec<_> = since_opening.collect();
             since_opening.sort_by(f64::total_cmp);
-            gaps.extend(since_opening.windows(2).map(|pair| (pair[1] - pair[0]) * f64::from(rate)));
+            gaps.extend(since_opening.array_windows().map(|[first, next]| (next - first) * f64::from(rate)));
         }
         gaps
     }

@@ -130,7 +130,7 @@ mod tests {
             for event in 0..plan.events {
                 let buyers: Vec<_> =
                     arrivals.iter().filter(|(it, _)| it.number % plan.events == event).collect();
-                let first = buyers.windows(2).position(|pair| pair[0].1 == pair[1].1).expect("a rival");
+                let first = buyers.array_windows().position(|[a, b]| a.1 == b.1).expect("a rival");
                 // A correct shop sells each earlier cart that fits.
                 let sell =
                     |left: u32, (buyer, _): &&(Buyer, _)| left.checked_sub(buyer.quantity).unwrap_or(left);

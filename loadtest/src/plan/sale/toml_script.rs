@@ -186,9 +186,7 @@ mod tests {
         for script in scripts {
             // A user buys about once per second, so a ramp sends its mean user count times its seconds.
             let mut buyers = 0;
-            for pair in script.steps().windows(2) {
-                let (users_before, _) = pair[0];
-                let (users_after, duration_ms) = pair[1];
+            for &[(users_before, _), (users_after, duration_ms)] in script.steps().array_windows() {
                 buyers += (users_before + users_after) * duration_ms / 2 / 1000;
             }
             let Count(events) = script.events.expect("a number of events");

@@ -184,7 +184,7 @@ impl Forwarder {
 
     /// Sends the request to the stub, whatever host it names.
     async fn forward(&self, mut head: request::Parts, body: Bytes) -> anyhow::Result<Response<Bytes>> {
-        let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let query = head.uri.query().map_or_default(|query| format!("?{query}"));
         let url = format!("{}{}{query}", self.stub_url, head.uri.path());
         remove_hop_by_hop(&mut head.headers);
         let request = self.client.request(head.method, url).headers(head.headers).body(body);

@@ -195,7 +195,7 @@ impl Response {
     }
 
     fn value_at(&self, place: &str) -> &str {
-        self.words.get(place).map_or("", String::as_str)
+        self.words.get(place).map_or_default(String::as_str)
     }
 
     fn all_words(&self) -> impl Iterator<Item = &str> {

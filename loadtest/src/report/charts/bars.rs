@@ -204,7 +204,7 @@ fn latency_bar(strategy: &SideReport) -> Bar {
 
     // Each segment spans from the previous percentile to its own.
     let ends: Vec<f64> = [0.0].into_iter().chain(percentiles.into_iter().flatten()).collect();
-    let segments = ends.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    let segments = ends.array_windows().map(|[start, end]| end - start).collect();
     Bar { is_endless: p99.is_none(), ..bar(strategy, segments, caption) }
 }
 

@@ -47,7 +47,7 @@ impl Page<'_> {
     /// Returns the scoreboard's tiles. A k6 script has none.
     fn cards(&self) -> Vec<Card> {
         let tickets = self.stats.tickets.as_ref();
-        tickets.map(|tickets| scoreboard::of_sale(tickets, self.report.conclusion)).unwrap_or_default()
+        tickets.map_or_default(|tickets| scoreboard::of_sale(tickets, self.report.conclusion))
     }
 
     fn tickets(&self, tickets: &TicketStats) -> Chart {

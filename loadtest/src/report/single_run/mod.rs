@@ -37,7 +37,7 @@ impl RunReport<'_> {
 
     /// Returns a sale's changes since the baseline, as labelled lines.
     pub(super) fn changes(&self) -> Vec<(&'static str, String)> {
-        self.baseline.map(|baseline| self.stats.changes_since(baseline)).unwrap_or_default()
+        self.baseline.map_or_default(|baseline| self.stats.changes_since(baseline))
     }
 
     /// Returns a note for the reader if there is a baseline whose overall latencies are not comparable.

@@ -1,5 +1,6 @@
 //! How a run replaces or preserves an earlier run's report files.
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -212,7 +213,7 @@ async fn a_mistyped_command_changes_no_file() {
         if invalid_options.contains(&args) {
             assert_eq!(status, Some(exit::K6_OPTIONS), "{args}");
         } else {
-            assert!(matches!(status, Some(exit::ERROR | exit::K6_OTHER)), "{args}");
+            assert_matches!(status, Some(exit::ERROR | exit::K6_OTHER), "{args}");
         }
         assert!(names.iter().all(|name| read_text(dir.path(), name) == OLD_REPORT), "{args}");
         assert!(["new", "new.md"].iter().all(|name| !dir.path().join(name).exists()), "{args}");

@@ -35,7 +35,7 @@ impl SheddingShop {
         let respond = async move |request: Request| {
             let (head, body) = request.into_parts();
             let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
-            let key = head.headers.get("idempotency-key").map_or("", |key| key.to_str().unwrap());
+            let key = head.headers.get("idempotency-key").map_or_default(|key| key.to_str().unwrap());
             // Buyers' keys begin with `burst`. The probe purchase before the run must get through.
             if key.starts_with("burst") && shop.should_reject(key, buyers) {
                 let headers = [("retry-after", retry_after_s.to_string())];

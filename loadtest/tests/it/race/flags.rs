@@ -2,6 +2,8 @@
 
 use ::loadtest::cli::{Args, Command};
 
+use std::assert_matches;
+
 use super::shop::{CORRECT, Keys, Request, Shop, ShopSpec, Stock, Trouble};
 use crate::{command, exit, for_each_concurrent, has_phrase, loadtest, run};
 
@@ -92,7 +94,7 @@ async fn the_output_flags_of_curl_are_ignored() {
 #[test]
 fn the_tls_flag_of_run_is_an_alias() {
     let args: Args = testkit::parse_flags(["loadtest", "race", "--init", "--insecure-skip-tls-verify"]);
-    assert!(matches!(args.command, Command::Race(race) if race.insecure));
+    assert_matches!(args.command, Command::Race(race) if race.insecure);
 }
 
 #[tokio::test]

@@ -203,7 +203,7 @@ async fn handle_purchase(
 
 /// Like Flask, this encodes the query again.
 async fn handle_redirect(Path((status, target)): Path<(u16, String)>, uri: Uri, _body: String) -> Response {
-    let query = uri.query().map(|query| format!("?{}", query.replace('!', "%21"))).unwrap_or_default();
+    let query = uri.query().map_or_default(|query| format!("?{}", query.replace('!', "%21")));
     (StatusCode::from_u16(status).unwrap(), [("location", format!("/{target}{query}"))]).into_response()
 }
 

@@ -222,6 +222,8 @@ impl Session {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use lock_api::KeptAlive;
 
     use super::*;
@@ -289,7 +291,7 @@ mod tests {
         let [first, second] = [(); 2].map(|()| session.begin(START).unwrap());
 
         for (id, in_doubt) in [(first, false), (second, true)] {
-            assert!(matches!(session.acquired(id, queue_full(), in_doubt), Acquired::Rejected(_)));
+            assert_matches!(session.acquired(id, queue_full(), in_doubt), Acquired::Rejected(_));
         }
         assert!(session.has_finished(first));
         assert!(!session.has_finished(second));

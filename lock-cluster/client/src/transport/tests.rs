@@ -1,6 +1,7 @@
 //! Tests the transport against distant, slow and frozen members. The members are fakes, and tokio's clock is
 //! paused.
 
+use std::assert_matches;
 use std::future::pending;
 
 use lock_api::frame::{FrameReader, decode, put};
@@ -177,7 +178,7 @@ async fn a_session_that_opens_too_late_for_its_callers_serves_the_next_one() {
     client.check(LONG_TIMEOUT).await.unwrap();
 
     let calls: Vec<_> = received.lock().unwrap().iter().map(|entry| entry.call.clone()).collect();
-    assert!(matches!(calls[..], [Call::Open(..), Call::Release(..)]), "{calls:?}");
+    assert_matches!(calls[..], [Call::Open(..), Call::Release(..)], "{calls:?}");
     // Compare whole seconds: a response that arrives during a backoff is read only afterwards.
     assert_eq!(client.response_time().as_secs(), 5);
 }

@@ -1,5 +1,7 @@
 //! Tests the state's limits at their boundaries, and that freed capacity can be used again.
 
+use std::assert_matches;
+
 use lock_core::*;
 
 const ANA: u128 = 1;
@@ -58,7 +60,7 @@ fn acknowledge(state: &mut LockState, client: u128, acquire_id: u64) {
 
 #[track_caller]
 fn assert_granted(reply: &Reply) {
-    assert!(matches!(reply, Reply::Acquire(AcquireStatus::Granted { .. })), "{reply:?}");
+    assert_matches!(reply, Reply::Acquire(AcquireStatus::Granted { .. }));
 }
 
 #[test]
@@ -67,13 +69,14 @@ fn sessions_have_a_limit() {
     open(&mut state, ANA);
     open(&mut state, BEN);
     assert_eq!(open(&mut state, CARL), Reply::Rejected(Rejection::TooManySessions));
-    assert!(
-        matches!(open(&mut state, BEN), Reply::SessionOpened { created: false, .. }),
+    assert_matches!(
+        open(&mut state, BEN),
+        Reply::SessionOpened { created: false, .. },
         "an open session can be reopened at the limit"
     );
 
     apply(&mut state, Command::CloseSession { session_id: session(ANA) });
-    assert!(matches!(open(&mut state, CARL), Reply::SessionOpened { created: true, .. }));
+    assert_matches!(open(&mut state, CARL), Reply::SessionOpened { created: true, .. });
 }
 
 #[test]

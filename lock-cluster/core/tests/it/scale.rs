@@ -1,6 +1,8 @@
 //! Tests with thousands of sessions, waiters or grants. They show that the state does not grow without limit,
 //! and they would be slow if a command had to read all of it.
 
+use std::assert_matches;
+
 use lock_core::*;
 
 const TTL_MS: u64 = 5_000;
@@ -128,8 +130,7 @@ fn a_lock_is_granted_after_five_thousand_sessions_expire_at_once() {
     assert_eq!(applied.reply, Reply::Expired { sessions: 5_000, waits: 0 });
     let granted: Vec<_> =
         applied.events.iter().filter(|event| matches!(event, Event::Granted { .. })).collect();
-    assert!(
-        matches!(granted[..], [Event::Granted { session_id, .. }] if *session_id == session(survivor)),
+    assert_matches!(granted[..], [Event::Granted { session_id, .. }] if *session_id == session(survivor),
         "{granted:?}"
     );
     state.check_invariants();

@@ -1,5 +1,7 @@
 //! Replica consistency: all members return the same responses across failovers, restarts and snapshots.
 
+use std::assert_matches;
+
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -26,8 +28,7 @@ async fn three_nodes_elect_a_leader_and_apply_the_same_entries() {
                     .await;
             let problem = result.unwrap_err();
             let client_url = cluster.members[leader_id as usize - 1].client_url();
-            assert!(
-                matches!(&problem.leader, Some(leader) if leader.client_url == client_url),
+            assert_matches!(&problem.leader, Some(leader) if leader.client_url == client_url,
                 "{problem:?}"
             );
         }

@@ -4,6 +4,7 @@
 //! another. So these calls find the leader and retry, as a client does. A test that needs the same leader for
 //! several steps calls [`Cluster::pin_leader`] first. A lone member needs none of this.
 
+use std::assert_matches;
 use std::time::Instant;
 
 use super::*;
@@ -36,7 +37,7 @@ impl Cluster {
         let session_id = SessionId::new(Uuid::now_v7());
         let reply = self.propose(open_command(session_id, ttl_ms)).await.unwrap();
         // After a retry, the session may be open already.
-        assert!(matches!(reply, Reply::SessionOpened { .. }), "{reply:?}");
+        assert_matches!(reply, Reply::SessionOpened { .. });
         session_id
     }
 

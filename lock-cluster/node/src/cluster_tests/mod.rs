@@ -23,6 +23,7 @@ mod operations;
 mod reconfiguration;
 mod waiting;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -240,7 +241,7 @@ fn open_command(session_id: SessionId, ttl_ms: u64) -> Command {
 async fn open_session(service: &LockService, ttl_ms: u64) -> SessionId {
     let session_id = SessionId::new(Uuid::now_v7());
     let reply = service.propose(Batching::AtOnce, open_command(session_id, ttl_ms)).await.unwrap();
-    assert!(matches!(reply, Reply::SessionOpened { created: true, .. }), "{reply:?}");
+    assert_matches!(reply, Reply::SessionOpened { created: true, .. });
     session_id
 }
 
@@ -262,7 +263,7 @@ async fn wait_for_waiters(service: &LockService, count: usize) {
 
 #[track_caller]
 fn assert_granted(response: &AcquireStatus) {
-    assert!(matches!(response, AcquireStatus::Granted { .. }), "not granted: {response:?}");
+    assert_matches!(response, AcquireStatus::Granted { .. }, "not granted: {response:?}");
 }
 
 /// Returns the fencing token of a grant. Panics if the acquire was not granted.

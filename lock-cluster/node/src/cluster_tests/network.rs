@@ -1,5 +1,7 @@
 //! Network faults: wrong peer secrets, invalid connections, partitions and lost responses.
 
+use std::assert_matches;
+
 use lock_core::LockState;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -67,7 +69,7 @@ async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
         .acquire(Batching::AtOnce, session_id, AcquireId::new(3), names(&["yard"]), WaitMs::ZERO)
         .await;
     let problem = result.unwrap_err();
-    assert!(matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader), "{problem:?}");
+    assert_matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader, "{problem:?}");
     let wait_result = tokio::time::timeout(BEFORE_WAIT_TIMEOUT, waiter)
         .await
         .expect("the acquire returns long before its wait timeout")

@@ -1,5 +1,7 @@
 //! Membership changes with failed, slow, removed and moved members.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Requests the change from this leader. Retries on `NoLeader`, which can briefly follow a machine stall.
@@ -132,7 +134,7 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
             .acquire(Batching::AtOnce, session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO)
             .await;
         let problem = result.unwrap_err();
-        assert!(matches!(problem.reason, Reason::NotLeader | Reason::NoLeader), "{problem:?}");
+        assert_matches!(problem.reason, Reason::NotLeader | Reason::NoLeader, "{problem:?}");
     }
     assert_eq!(leader_service.status().term, term, "the leader is still the same");
 

@@ -282,7 +282,7 @@ impl<R: ServiceRt> Consensus<R> {
             Some(id) if id != self.id && !self.is_leader_silent() => {
                 let node = self.addresses.to_show(id, &self.logged_members());
                 let node = node.or_else(|| forward.leader_node.clone());
-                let client_url = node.map(|node| node.client_url).unwrap_or_default();
+                let client_url = node.map_or_default(|node| node.client_url);
                 Problem::not_leader(Leader { id, client_url })
             }
             // No leader is usable. If openraft names this member, it has lost contact with its quorum or is

@@ -104,6 +104,8 @@ impl Waiters {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use lock_core::{ClusterTime, Command, Label, LockNames, LockState, TtlMs, WaitMs};
     use uuid::Uuid;
 
@@ -157,7 +159,7 @@ mod tests {
         }
 
         for wake_rx in [&mut original, &mut retry] {
-            assert!(matches!(wake_rx.try_recv(), Ok(AcquireStatus::Granted { .. })));
+            assert_matches!(wake_rx.try_recv(), Ok(AcquireStatus::Granted { .. }));
         }
         assert!(unrelated.try_recv().is_err());
         assert_eq!(waiters.len(), 1);

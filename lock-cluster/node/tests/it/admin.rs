@@ -2,6 +2,7 @@
 //!
 //! Breaking a lock revokes its grant without the consent of the holder.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use lock_client::LockError;
@@ -60,10 +61,7 @@ async fn a_break_affects_only_the_grant_with_the_given_token() {
 
     // An older fencing token breaks nothing.
     let stale = admin.break_lock("gate", grant.fencing_token() - 1).await;
-    assert!(
-        matches!(stale, Err(LockError::Invalid { ref slug, .. }) if slug == "stale-fencing-token"),
-        "{stale:?}"
-    );
+    assert_matches!(stale, Err(LockError::Invalid { ref slug, .. }) if slug == "stale-fencing-token");
     assert!(!grant.is_lost());
 
     // The current token breaks the grant, and the waiter gets the lock.

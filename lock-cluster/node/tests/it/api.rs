@@ -2,6 +2,7 @@
 //!
 //! A *problem* is a JSON error response, and its *slug*, such as `lock-held`, names the kind of error.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use reqwest::{Client, Method, StatusCode};
@@ -125,7 +126,7 @@ impl Api {
         let body = json!({ "ttl_ms": ttl.as_millis() as u64, "label": "a test" });
         let reply = self.retry_at_leader(Method::PUT, &format!("/v1/sessions/{id}"), Some(&body)).await;
         // After an unknown outcome, `retry_at_leader` retries, and the session may be open already.
-        assert!(matches!(reply.status.as_u16(), 200 | 201), "{reply:?}");
+        assert_matches!(reply.status.as_u16(), 200 | 201, "{reply:?}");
         Session { api: self.clone(), id }
     }
 

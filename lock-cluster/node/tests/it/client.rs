@@ -1,5 +1,6 @@
 //! The Rust client against a real cluster: acquiring, releasing, and detecting a lost lock.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use lock_client::{ClientConfig, LockClient, LockError};
@@ -46,7 +47,7 @@ async fn a_grant_is_given_back_by_release_and_by_drop() {
         (cluster.counts().await.sessions == 0).then_some(())
     })
     .await;
-    assert!(matches!(client.acquire(&gate(), Duration::ZERO).await, Err(LockError::Unavailable { .. })));
+    assert_matches!(client.acquire(&gate(), Duration::ZERO).await, Err(LockError::Unavailable { .. }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -199,7 +200,7 @@ async fn without_a_cluster_an_acquire_ends_by_its_own_deadline() {
     // The client gives up after its wait plus a grace period of a few seconds.
     let started = Instant::now();
     let result = client.acquire(&gate(), Duration::from_millis(100)).await;
-    assert!(matches!(result, Err(LockError::Unavailable { .. })), "{result:?}");
+    assert_matches!(result, Err(LockError::Unavailable { .. }));
     assert!(started.elapsed() < Duration::from_secs(6));
 
     assert!(LockClient::connect(ClientConfig::default()).await.is_err(), "a client needs a URL");
@@ -220,10 +221,7 @@ async fn invalid_names_and_waits_are_rejected_as_not_retryable() {
 
     for (names, wait) in cases {
         let error = client.acquire(&names, wait).await.expect_err("refused");
-        assert!(
-            matches!(error, LockError::Invalid { ref slug, .. } if slug == "invalid-request"),
-            "{error:?}"
-        );
+        assert_matches!(error, LockError::Invalid { ref slug, .. } if slug == "invalid-request");
         assert!(!error.retryable());
     }
 }

@@ -3,6 +3,7 @@
 //! [`Session::acquire`] and [`Session::expect_grant`] take an acquire id, the lock names, and the wait in
 //! milliseconds. A request that repeats an acquire id is a retry.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use reqwest::Method;
@@ -93,7 +94,7 @@ async fn without_a_quorum_nothing_is_granted_and_with_it_everything_keeps_runnin
         (reply.status == 503).then_some(reply)
     })
     .await;
-    assert!(matches!(reply.slug(), "no-leader" | "outcome-unknown"), "{}", reply.body);
+    assert_matches!(reply.slug(), "no-leader" | "outcome-unknown", "{}", reply.body);
     let ready_url = format!("{url}/readyz");
     eventually(DEADLINE, "the readiness check to fail", async || {
         let reply = cluster.api.send_once(Method::GET, &ready_url, None).await.ok()?;

@@ -1,6 +1,8 @@
 //! Runs each pair of the steps of docs/sql-checkout.md in every interleaving. Ana holds one of two seats, and
 //! each buyer may have one.
 
+use std::assert_matches;
+
 use futures::StreamExt as _;
 
 use self::Action::*;
@@ -233,7 +235,7 @@ async fn the_rules_of_a_checkout_hold_when_any_two_of_its_steps_run_concurrently
         for (index, first) in ACTIONS.into_iter().enumerate() {
             for &second in &ACTIONS[index..] {
                 let result = verify(&mut harness, &recipes, Mistake::None, history, [first, second]).await;
-                assert!(matches!(result, Ok(2..)), "{history:?}, then {first:?} and {second:?}: {result:?}");
+                assert_matches!(result, Ok(2..), "{history:?}, then {first:?} and {second:?}: {result:?}");
             }
         }
     };

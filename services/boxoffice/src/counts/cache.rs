@@ -22,7 +22,7 @@ const SCRAPE_WAIT: Duration = Duration::from_secs(3);
 pub(super) const COUNT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum age of a stale result. It allows a scrape interval of five minutes, after which Prometheus
 /// itself treats a value as absent.
-const STALE_AGE_MAX: Duration = Duration::from_secs(6 * 60);
+const STALE_AGE_MAX: Duration = Duration::from_mins(6);
 /// The cooldown is this many times as long as the count, clamped to the limits below.
 const COOLDOWN_FACTOR: u32 = 20;
 const COOLDOWN_MIN: Duration = Duration::from_secs(1);

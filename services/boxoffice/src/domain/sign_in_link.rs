@@ -11,7 +11,7 @@ use kit_text::Secret;
 use service_kit::bearer;
 
 /// How long the link is valid after startup.
-const LIFETIME: Duration = Duration::from_secs(60 * 60);
+const LIFETIME: Duration = Duration::from_hours(1);
 
 /// A box office's single-use sign-in link.
 pub(crate) struct SignInLink {

@@ -134,7 +134,7 @@ impl KnownInput {
     pub(crate) fn report_ignored(self, routes: Router) -> Router {
         let known = Arc::new(self);
         routes.layer(around(move |request| {
-            let ignored = known.route(request).map(|route| route.find_ignored(request)).unwrap_or_default();
+            let ignored = known.route(request).map_or_default(|route| route.find_ignored(request));
             move |response| ignored.write_header(response)
         }))
     }

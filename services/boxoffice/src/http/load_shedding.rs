@@ -3,7 +3,6 @@
 //! Under overload, several purchases are rejected for each one that succeeds. The routes' middleware would
 //! cost more than the rejection itself, so shed requests bypass it.
 
-use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -34,7 +33,7 @@ async fn handle(
     state: AppState,
     metrics: Arc<Metrics>,
     request: Request,
-) -> Result<Response, Infallible> {
+) -> Result<Response, !> {
     match try_shed(&state.shedder, &metrics, request).await {
         ControlFlow::Break(rejection) => Ok(rejection),
         ControlFlow::Continue(request) => routes.oneshot(request).await,

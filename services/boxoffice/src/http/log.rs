@@ -50,7 +50,7 @@ pub(super) async fn show(
         return Err(Problem::invalid("/from", "an index must be 0 or more"));
     }
 
-    let query = from.map(|index| format!("?from={index}")).unwrap_or_default();
+    let query = from.map_or_default(|index| format!("?from={index}"));
     let request = Outgoing::get(format!("/v1/cluster/log{query}"));
     let members = state.lock_cluster.backends();
     let responses = join_all(members.iter().map(|member| member.send(&request, MEMBER_TIMEOUT))).await;

@@ -2,7 +2,6 @@
 //! message is serialized once, however many pages are open. `http/stream.rs` lists the messages.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use axum::response::sse::Event;
@@ -43,7 +42,7 @@ pub(crate) async fn run(stage: Stage) {
                 let _ = stage.feed.send(events);
             }
         }
-        Ok::<_, Infallible>(())
+        Ok::<_, !>(())
     };
     repeat(POLL_INTERVAL, stage.app.shutdown.clone(), broadcast_changes).await;
 }

@@ -1,6 +1,5 @@
 //! Starts the background tasks of the stage, the box office's support for talks and workshops.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use service_kit::server::Running;
@@ -37,7 +36,7 @@ impl Stage {
                 // The next interval retries after a failure.
                 _ = self.room.view(&self.cleared_at).await;
             }
-            Ok::<_, Infallible>(())
+            Ok::<_, !>(())
         };
         repeat(ROOM_INTERVAL, self.app.shutdown.clone(), read).await;
     }

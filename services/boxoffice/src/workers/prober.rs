@@ -7,7 +7,6 @@
 //! Without a quorum, these checks take seconds, just when the page most needs to be current. A member's
 //! status needs no quorum, so the prober keeps polling it meanwhile.
 
-use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +37,7 @@ pub(crate) async fn run(state: AppState, interval: Duration) {
 }
 
 /// Runs one complete check, and notifies the topology's subscribers.
-async fn probe_all(state: &AppState, interval: Duration) -> Result<(), Infallible> {
+async fn probe_all(state: &AppState, interval: Duration) -> Result<(), !> {
     let keep_polling = async {
         join_all(node_indexes(state).map(|index| poll_status(state, index, interval))).await;
         // Only the check may end the `select!`, even if there is no member to poll.

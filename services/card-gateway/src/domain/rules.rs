@@ -218,6 +218,8 @@ fn zero_amount() -> Money {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use timestamp::Timestamp;
 
     use super::*;
@@ -275,9 +277,9 @@ mod tests {
     fn the_same_key_is_the_same_charge_and_a_new_key_is_a_new_one() {
         let mut history = History::default();
         let first = authorize("a", Card::CardOk);
-        assert!(matches!(apply(&mut history, &first), Ok(Decision::Append(_))));
-        assert!(matches!(apply(&mut history, &first), Ok(Decision::Replay(_))));
-        assert!(matches!(apply(&mut history, &authorize("b", Card::CardOk)), Ok(Decision::Append(_))));
+        assert_matches!(apply(&mut history, &first), Ok(Decision::Append(_)));
+        assert_matches!(apply(&mut history, &first), Ok(Decision::Replay(_)));
+        assert_matches!(apply(&mut history, &authorize("b", Card::CardOk)), Ok(Decision::Append(_)));
         assert_eq!(history.totals(reference()).authorizations, 2);
 
         assert!(apply(&mut history, &capture("c", "a", 500)).is_ok());
@@ -342,7 +344,7 @@ mod tests {
         let call = authorize("a", Card::CardDeclined);
         let Ok(Decision::Append(entry)) = apply(&mut history, &call) else { panic!("an entry") };
         assert_eq!(entry.kind, EntryKind::Decline);
-        assert!(matches!(apply(&mut history, &call), Ok(Decision::Replay(_))));
+        assert_matches!(apply(&mut history, &call), Ok(Decision::Replay(_)));
         assert_eq!(history.totals(reference()).authorizations, 0);
     }
 

@@ -3,6 +3,7 @@
 //! The *pivot* is the step that commits a sale: inventory confirms the hold. Before it, a cancellation undoes
 //! the earlier steps. After it, a cancellation refunds the payment.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use reqwest::Method;
@@ -186,6 +187,6 @@ async fn the_response_waits_past_the_budget_until_the_cancellation_is_saved() {
     let cancelling = transaction.await.unwrap();
 
     let reply = cancelling.await.unwrap();
-    assert!(matches!(reply.body["status"].as_str(), Some("pending" | "cancelled")), "{reply:?}");
+    assert_matches!(reply.body["status"].as_str(), Some("pending" | "cancelled"), "{reply:?}");
     shop.wait_for_status(&id, "cancelled").await;
 }

@@ -2,6 +2,7 @@
 //!
 //! A *driver* runs a purchase's steps. It holds a lease on the purchase, which the store calls a *claim*.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -106,7 +107,7 @@ for_each_engine! {
 
         // Both drivers save at the same moment.
         let results = futures::join!(store.update(&replaced, now()), store.update(&successor, now()));
-        assert!(matches!(results, (Ok(Rejected), Ok(Done))), "{results:?}");
+        assert_matches!(results, (Ok(Rejected), Ok(Done)));
 
         replaced.saga.record(busy());
         assert_eq!(store.delete(&replaced).await.unwrap(), Rejected);

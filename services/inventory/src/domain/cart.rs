@@ -109,6 +109,8 @@ fn total_price(lines: impl IntoIterator<Item = (Money, u32)>) -> Result<Money, I
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use ticketing_types::Currency;
 
@@ -168,10 +170,10 @@ mod tests {
 
         line.stock.held_or_owned = 2;
         let result = price_if_available(&[line]);
-        assert!(matches!(
+        assert_matches!(
             result,
             Err(InventoryError::LimitReached { limit: 3, held_or_owned: 2, requested: 2, .. })
-        ));
+        );
     }
 
     #[test]
@@ -182,7 +184,7 @@ mod tests {
         assert_eq!(shortages(std::slice::from_ref(&line)), [("a".to_owned(), 2, 0)]);
 
         line.stock.may_return = true;
-        assert!(matches!(price_if_available(&[line]), Err(InventoryError::LimitReached { .. })));
+        assert_matches!(price_if_available(&[line]), Err(InventoryError::LimitReached { .. }));
     }
 
     fn money(amount_minor: i64, code: &str) -> Money {
@@ -198,12 +200,12 @@ mod tests {
     #[test]
     fn mixed_currencies_and_overflows_are_refused() {
         let mixed = total_price([(money(1, "EUR"), 1), (money(1, "USD"), 1)]);
-        assert!(matches!(mixed, Err(InventoryError::MixedCurrencies)), "{mixed:?}");
+        assert_matches!(mixed, Err(InventoryError::MixedCurrencies));
 
         let product = total_price([(money(i64::MAX, "EUR"), 2)]);
-        assert!(matches!(product, Err(InventoryError::AmountTooLarge)), "{product:?}");
+        assert_matches!(product, Err(InventoryError::AmountTooLarge));
 
         let sum = total_price([(money(i64::MAX, "EUR"), 1), (money(1, "EUR"), 1)]);
-        assert!(matches!(sum, Err(InventoryError::AmountTooLarge)), "{sum:?}");
+        assert_matches!(sum, Err(InventoryError::AmountTooLarge));
     }
 }

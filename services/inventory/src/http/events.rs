@@ -123,7 +123,7 @@ pub(super) async fn list(
     }
 
     // Fetch one extra event to learn whether there is a next page.
-    let prefix = query.prefix.as_ref().map_or("", EventId::as_str);
+    let prefix = query.prefix.as_ref().map_or_default(EventId::as_str);
     let mut events = store.events(prefix, after, limit + 1).await.map_err(InventoryError::from)?;
     let has_more = events.len() > limit as usize;
     events.truncate(limit as usize);

@@ -3,6 +3,7 @@
 //! A fencing token grows with each grant of a lock. So the tokens of an event's accepted writes must never
 //! decrease. The first argument of a request helper, such as `shop.place`, selects the inventory instance.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
@@ -156,8 +157,7 @@ testkit::for_each_engine! {
             // An instance whose waiters have all left has no such line.
             section_counts.push(count.unwrap_or(0));
         }
-        assert!(
-            matches!(section_counts[..], [1..=4, 0..=4]),
+        assert_matches!(section_counts[..], [1..=4, 0..=4],
             "critical sections per instance, each with 30 waiters: {section_counts:?}"
         );
         shop.close().await;

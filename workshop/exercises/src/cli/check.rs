@@ -1,7 +1,6 @@
 //! Judges a learner's program once, or after each change with `--watch`. Shows the progress, and stops on
 //! Ctrl-C or another termination signal.
 
-use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
@@ -116,7 +115,7 @@ pub(super) async fn verdict(exercise: &Exercise, program: &Program, lang: Lang) 
 }
 
 /// Animates the spinner. Without a terminal, prints progress lines instead.
-async fn show_progress(progress: &ProgressBar) -> Infallible {
+async fn show_progress(progress: &ProgressBar) -> ! {
     loop {
         if progress.is_hidden() {
             tokio::time::sleep(PROGRESS_LINE_INTERVAL).await;

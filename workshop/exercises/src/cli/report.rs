@@ -49,7 +49,7 @@ impl Report<'_> {
         let lang = self.lang;
         let cause =
             line_ends::advice(self.program, lang).or_else(|| Some(paragraph(&causes::cause(failure, lang)?)));
-        let cause = cause.map(|cause| format!("\n\n{cause}")).unwrap_or_default();
+        let cause = cause.map_or_default(|cause| format!("\n\n{cause}"));
         let failure = self.describe_failure(failure);
         tr!(lang, "not yet: {failure}{cause}", "todavía no: {failure}{cause}")
     }

@@ -73,8 +73,7 @@ impl<'a> StepFormatter<'a> {
     pub(super) fn call(&mut self, call: &Call) -> String {
         let lang = self.lang;
         let target = self.call_target(call);
-        let with_token =
-            |token: Option<u64>| token.map(|token| format!(", token {token}")).unwrap_or_default();
+        let with_token = |token: Option<u64>| token.map_or_default(|token| format!(", token {token}"));
         match *call {
             Call::Read { token, .. } => tr!(lang, "read{target}", "lee{target}") + &with_token(token),
             Call::Write { seats, tickets, token, version, .. } => {

@@ -40,7 +40,7 @@ impl Report<'_> {
         let example = examples[language as usize];
 
         let line = caller.line;
-        let code = code_at(caller).map(|code| format!("\n  {code:.200}")).unwrap_or_default();
+        let code = code_at(caller).map_or_default(|code| format!("\n  {code:.200}"));
         Some(tr!(
             self.lang,
             "has a wrong call.\n{file}, line {line}:{code}\n\

@@ -2,8 +2,8 @@
 //!
 //! It has no TCP port, only a socket in a private folder, so it needs no password. A shell starts it, and
 //! waits for EOF on a pipe. The kernel closes that pipe however the lab exits, and the shell then stops the
-//! server and deletes the folder. A `ProcessGroup`, which kills the labs' other child processes, would not do:
-//! after `kill -9`, a server leaves its folder and shared memory behind.
+//! server and deletes the folder. A `ProcessGroup`, which kills the labs' other child processes, would not
+//! do: after `kill -9`, a server leaves its folder and shared memory behind.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};

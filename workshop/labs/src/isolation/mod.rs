@@ -17,8 +17,6 @@ mod report;
 mod sqlite;
 mod words;
 
-use std::convert::Infallible;
-
 use anyhow::{Context as _, ensure};
 use exercises::Lang;
 use kit_text::Secret;
@@ -46,7 +44,7 @@ pub(crate) struct DatabaseArgs {
     /// server, if PostgreSQL is installed]
     #[arg(long, env = "LAB_DATABASE_URL", hide_env_values = true, value_name = "URL")]
     #[arg(default_value = "", hide_default_value = true)]
-    #[arg(value_parser = |url: &str| Ok::<_, Infallible>(Secret::new(url)))]
+    #[arg(value_parser = |url: &str| Ok::<_, !>(Secret::new(url)))]
     // The value parser returns an `Option`. The full path stops clap from treating that type specially.
     database_url: std::option::Option<Secret>,
 }

@@ -108,7 +108,7 @@ fn rows_of(lines: impl IntoIterator<Item = impl AsRef<str>>) -> usize {
 /// Returns a title, with the first of `notes` that fits aligned to the right.
 pub(super) fn heading(title: &str, notes: &[String]) -> String {
     let note_width = layout::width().saturating_sub(display_width(title) + 1);
-    let note = notes.iter().find(|note| display_width(note) < note_width).map_or("", String::as_str);
+    let note = notes.iter().find(|note| display_width(note) < note_width).map_or_default(String::as_str);
     if layout::is_low() {
         style(format!("{title} {note:>note_width$}")).bold().underlined().to_string()
     } else {

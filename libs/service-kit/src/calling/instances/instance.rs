@@ -109,7 +109,7 @@ impl Instance {
     }
 
     pub(super) fn record_health_headers(&self, response: Option<&Response<Bytes>>) {
-        *self.health_headers.lock() = response.map(|response| response.headers().clone()).unwrap_or_default();
+        *self.health_headers.lock() = response.map_or_default(|response| response.headers().clone());
     }
 
     /// Records which of our services, if any, responded at the URL.

@@ -1,6 +1,7 @@
 //! Tests discovery against real servers. The tests supply the DNS answers and run each round themselves,
 //! instead of waiting for discovery's timers.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
@@ -145,7 +146,7 @@ async fn an_instance_stays_known_while_it_responds_whatever_dns_says() {
 
     b.stop().await;
     let result = caller.instances.list()[1].send(&http_client(), &Outgoing::get("/"), DEADLINE).await;
-    assert!(matches!(result, Err(NoResponse::NotSent(_))), "{result:?}");
+    assert_matches!(result, Err(NoResponse::NotSent(_)));
     assert_eq!(caller.first_choices(4), ["a", "c", "a", "c"], "b is skipped after one refused connection");
 
     // Discovery forgets b after its last allowed miss, and keeps a and c.
@@ -207,7 +208,7 @@ async fn the_next_owner_of_an_address_executes_no_request_for_the_previous_one()
     let caller = Caller::with_dns_answer(&[]);
     let previous = caller.discovery.add(&earlier_process(0, Server::demo("a").addr())).unwrap();
     let result = previous.send(&http_client(), &Outgoing::get("/healthz"), DEADLINE).await;
-    assert!(matches!(result, Err(NoResponse::NotSent(_))), "{result:?}");
+    assert_matches!(result, Err(NoResponse::NotSent(_)));
     caller.wait_for_statuses(&[]).await;
 }
 
@@ -226,7 +227,7 @@ async fn a_request_to_an_instance_that_vanishes_ends_with_an_unknown_outcome() {
     caller.wait_for_statuses(&[]).await;
 
     let result = request.await.unwrap();
-    assert!(matches!(result, Err(NoResponse::Lost(_))), "{result:?}");
+    assert_matches!(result, Err(NoResponse::Lost(_)));
 }
 
 #[tokio::test]

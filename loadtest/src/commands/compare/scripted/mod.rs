@@ -133,7 +133,7 @@ async fn run_script(
     run_args.report_file = Vec::new();
     run_args.summary_export = None;
     run_args.out = Vec::new();
-    let token = args.shop.presenter.presenter_token.as_ref().map_or("", |token| token.expose());
+    let token = args.shop.presenter.presenter_token.as_ref().map_or_default(|token| token.expose());
     let variables =
         [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];
     run_args.env = args.env.clone();

@@ -45,7 +45,7 @@ impl RecoveryAdvice {
                  member, while the others run"
             }
         };
-        let last_resort = self.stale_marker.last_resort().map(|text| text + "\n").unwrap_or_default();
+        let last_resort = self.stale_marker.last_resort().map_or_default(|text| text + "\n");
 
         format!(
             "{reason}.\n{introduction}:\n  \

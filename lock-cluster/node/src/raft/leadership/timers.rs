@@ -7,7 +7,6 @@
 //! openraft still decides each vote. Raft's safety does not depend on timing, so these timers determine only
 //! how soon there is a leader (decision 0020).
 
-use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -55,7 +54,7 @@ impl<R: ServiceRt> Timers<R> {
     }
 
     /// Runs until openraft has stopped.
-    pub(in crate::raft) async fn run(mut self) -> Result<Infallible, Fatal<Cfg<R>>> {
+    pub(in crate::raft) async fn run(mut self) -> Result<!, Fatal<Cfg<R>>> {
         loop {
             let delay = match self.consensus.raft.as_leader().map(|leader| leader.last_quorum_acked()) {
                 Ok(acked_at) if self.consensus.is_leader() => self.step_as_leader(acked_at).await?,

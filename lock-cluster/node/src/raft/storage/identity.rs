@@ -234,7 +234,7 @@ impl Identity {
 
     /// Returns the file's content once the log has begun.
     fn text_with_log(&self, cluster: Option<ClusterId>) -> String {
-        let cluster_line = cluster.map(|cluster| format!("cluster {cluster}\n")).unwrap_or_default();
+        let cluster_line = cluster.map_or_default(|cluster| format!("cluster {cluster}\n"));
         format!("{}{LOG_BEGUN}\n{cluster_line}", self.initial_text())
     }
 

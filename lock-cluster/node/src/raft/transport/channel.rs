@@ -56,7 +56,7 @@ pub(crate) struct Key([u8; 32]);
 
 impl Key {
     pub(crate) fn new(secret: Option<&Secret>) -> Self {
-        Self(Sha256::digest(secret.map_or("", Secret::expose)).into())
+        Self(Sha256::digest(secret.map_or_default(Secret::expose)).into())
     }
 }
 

@@ -193,7 +193,7 @@ impl Peers {
 
     /// The members in the log; none before openraft has started.
     pub(super) fn logged_members(&self) -> Members {
-        self.metrics.get().map(|metrics| members_of(&metrics.borrow_watched())).unwrap_or_default()
+        self.metrics.get().map_or_default(|metrics| members_of(&metrics.borrow_watched()))
     }
 
     /// The disk id that the log records for a member.

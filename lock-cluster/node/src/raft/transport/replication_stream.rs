@@ -225,6 +225,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use lock_api::frame::decode;
     use tokio::time::timeout;
 
@@ -268,7 +270,7 @@ mod tests {
 
         let response = timeout(10 * STALL_DEADLINE, stream.next()).await;
         let response = response.expect("the peer is given up");
-        assert!(matches!(response, Some(Err(RPCError::Unreachable(_)))), "{response:?}");
+        assert_matches!(response, Some(Err(RPCError::Unreachable(_))));
         drop(stream);
         assert!(idle.is_none(), "a stalled connection is not used again");
         taken
@@ -310,7 +312,7 @@ mod tests {
 
         let response = stream_to_follower(Box::pin(trickle), near, &mut idle).next().await;
 
-        assert!(matches!(response, Some(Err(RPCError::Unreachable(_)))), "{response:?}");
+        assert_matches!(response, Some(Err(RPCError::Unreachable(_))));
         assert!(started_at.elapsed() < 2 * STALL_DEADLINE, "{:?}", started_at.elapsed());
     }
 

@@ -168,7 +168,7 @@ mod tests {
 
     fn read(sales: &Sales, number: u64) -> (Vec<Value>, u64) {
         let (json, next) = sales.since(number);
-        (json.map_or_else(Vec::new, |json| serde_json::from_str(&json).unwrap()), next)
+        (json.map_or_default(|json| serde_json::from_str(&json).unwrap()), next)
     }
 
     #[test]

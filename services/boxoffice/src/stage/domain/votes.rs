@@ -16,7 +16,7 @@ use crate::stage::domain::question::PollResult;
 
 /// How long votes are kept. The web page `/explore` has the same page id in every talk, so only the elapsed
 /// time distinguishes a reconnect from the next talk.
-const SAVED_VOTES_TTL: Duration = Duration::from_secs(5 * 60);
+const SAVED_VOTES_TTL: Duration = Duration::from_mins(5);
 
 // A vote is stored as a poll with these two options.
 const NO: usize = 0;

@@ -16,7 +16,6 @@
 //! A shared *feed* (`stage/feed.rs`) looks for changes four times per second, and broadcasts them to all
 //! streams. The streams of one event also share its stock (`stage/workers/stock.rs`).
 
-use std::convert::Infallible;
 use std::future::ready;
 
 use axum::extract::State;
@@ -99,7 +98,7 @@ pub(super) async fn stream(
         }
     };
 
-    let events = merge_until_feed_ends(feed_events, stock_events).map(Ok::<_, Infallible>);
+    let events = merge_until_feed_ends(feed_events, stock_events).map(Ok::<_, !>);
     // `x-accel-buffering` tells a reverse proxy such as nginx not to buffer the events.
     let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
     Ok((headers, Sse::new(events.take_until(Box::pin(end))).keep_alive(KeepAlive::default())))

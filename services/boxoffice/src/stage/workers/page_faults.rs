@@ -2,7 +2,6 @@
 //! the box office stops. Otherwise a demonstration could leave the shop broken.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use axum::http::Method;
@@ -26,7 +25,7 @@ pub(crate) type PageFaults = Mutex<BTreeMap<String, Owner>>;
 pub(crate) async fn run(faults: &PageFaults, state: &AppState, pages: &Pages) {
     let disarm_abandoned = async || {
         disarm(faults, state, |owner| pages.has_left(owner, Instant::now())).await;
-        Ok::<_, Infallible>(())
+        Ok::<_, !>(())
     };
     repeat(POLL_INTERVAL, state.shutdown.clone(), disarm_abandoned).await;
     disarm_all(faults, state).await;
@@ -59,7 +58,7 @@ async fn disarm(faults: &PageFaults, state: &AppState, should_disarm: impl Fn(&m
 /// Disarms a fault point on every instance of its service. Returns `false` if it may still be armed on one.
 async fn try_disarm_point(state: &AppState, point: &str) -> bool {
     let request = Outgoing::new(Method::DELETE, format!("/v1/faults/{point}"));
-    let instances = state.upstream_of_fault(point).map(Upstream::backends).unwrap_or_default();
+    let instances = state.upstream_of_fault(point).map_or_default(Upstream::backends);
     let responses =
         join_all(instances.iter().map(|instance| instance.send(&request, INSTANCE_TIMEOUT))).await;
 

@@ -78,7 +78,7 @@ impl Room {
             sales::add_missing(&self.app, &self.sales, &event.id, tickets, READ_TIMEOUT).await;
         }
 
-        let tally = event.as_ref().map(|event| Tally::new(event, &self.sales)).unwrap_or_default();
+        let tally = event.as_ref().map_or_default(|event| Tally::new(event, &self.sales));
         let strategy = event.as_ref().and_then(|event| room::strategy(&event.id));
         Ok(RoomView {
             event,

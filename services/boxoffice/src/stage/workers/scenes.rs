@@ -4,7 +4,6 @@
 //! The worker polls the scene twice per second, and ends one that has
 //! timed out or whose page is closed. The purchases then run to completion like any others.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -42,7 +41,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const STEP_TIMEOUT: Duration = Duration::from_secs(1);
 const STEP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A scene ends after this time without an action.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// A snapshot of the scene.
 #[derive(Debug, Clone, Default, Serialize, ToSchema)]
@@ -204,7 +203,7 @@ impl Scenes {
     }
 
     /// Ends an abandoned scene, or else publishes its progress.
-    async fn poll(&self, state: &AppState, pages: &Pages) -> Result<(), Infallible> {
+    async fn poll(&self, state: &AppState, pages: &Pages) -> Result<(), !> {
         let mut running = self.running.lock().await;
         // A scene with a result stays on the pages, and needs no more work.
         running.take_if(|running| running.scene.result.is_some());

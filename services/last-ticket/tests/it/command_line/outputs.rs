@@ -1,6 +1,7 @@
 //! The programs cope with a stdout or stderr that is closed, blocked or on a full disk. `loadtest` has more
 //! such tests in its crate.
 
+use std::assert_matches;
 use std::process::Stdio;
 
 use reqwest::Method;
@@ -46,7 +47,7 @@ async fn with_closed_outputs_an_open_purchase_gets_its_response_after_ctrl_c_and
     assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
 
     let reply = buyer.await.expect("a response");
-    assert!(matches!(reply.status, 201 | 202), "{reply:?}");
+    assert_matches!(reply.status, 201 | 202, "{reply:?}");
     assert!(dropped > Some(0), "{metrics}");
 }
 
@@ -124,7 +125,7 @@ async fn printing_to_a_full_disk_fails_the_command() {
     }
     for words in printing_commands() {
         let output = end_of(spawn_line(&words, full_disk(), Stdio::piped()), None).await;
-        assert!(matches!(output.status.code(), Some(1 | 3)), "{words}: {output:?}");
+        assert_matches!(output.status.code(), Some(1 | 3), "{words}: {output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains("No space left"), "{words}: {output:?}");
     }
 }

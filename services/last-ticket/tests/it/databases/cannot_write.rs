@@ -3,6 +3,7 @@
 //! On a PostgreSQL standby, a read-only server or a full disk, buyers are told that nothing was done. If the
 //! database files were deleted, they are told that the outcome is unknown.
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -183,7 +184,7 @@ async fn assert_startup_logs(free_kib: u32, expected: &str) {
     let mut log = String::new();
     while !log.contains(expected) {
         let bytes_read = timeout(DEADLINE, stderr.read_line(&mut log)).await;
-        assert!(matches!(bytes_read, Ok(Ok(1..))), "no {expected:?} in {log}");
+        assert_matches!(bytes_read, Ok(Ok(1..)), "no {expected:?} in {log}");
     }
     assert!(log.lines().last().unwrap().contains("the disk"), "{log}");
 }

@@ -4,6 +4,7 @@
 //! A fault point is a hook in a service, where a request's `fault` header can delay or fail it. A test card
 //! selects how the simulated payment gateway behaves.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -135,7 +136,7 @@ async fn cancel_at(api: &ApiClient, point: &str, purchase: &Purchase, request: R
     let cancel = async || {
         let Some(stored) = api.purchase_of(&purchase.name).await else { return false };
         let reply = api.cancel(&stored["id"]).await;
-        assert!(matches!(reply.status, 200 | 202), "{}: {}", purchase.name, reply.body);
+        assert_matches!(reply.status, 200 | 202, "{}: {}", purchase.name, reply.body);
         true
     };
 

@@ -1,5 +1,6 @@
 //! Simulates a learner by driving the workshop or a lab through a pseudo-terminal.
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -121,7 +122,7 @@ impl Learner {
 
             let stdout = self.terminal.stdout.as_mut().unwrap();
             let bytes_read = timeout(DEADLINE, stdout.read_buf(&mut self.unread)).await;
-            assert!(matches!(bytes_read, Ok(Ok(1..))), "expected {text:?}:\n{printed}");
+            assert_matches!(bytes_read, Ok(Ok(1..)), "expected {text:?}:\n{printed}");
         }
     }
 

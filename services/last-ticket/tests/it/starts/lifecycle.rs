@@ -1,5 +1,7 @@
 //! The all-in-one `last-ticket` process: startup, restart, graceful shutdown and startup failures.
 
+use std::assert_matches;
+
 use reqwest::Method;
 use serde_json::json;
 use testkit::DEADLINE;
@@ -89,7 +91,7 @@ async fn shutdown_waits_for_neither_streams_nor_slow_cards_and_loses_no_purchase
     // If shutdown had waited for the stream, it would have timed out and truncated it.
     stream.bytes().await.expect("the stream has a proper end");
     let reply = buyer.await.expect("a purchase under way gets a response");
-    assert!(matches!(reply.status, 201 | 202), "{} {}", reply.status, reply.body);
+    assert_matches!(reply.status, 201 | 202, "{} {}", reply.status, reply.body);
 
     let mut program = program::start(dir.path(), &ports).await;
     let audit = api.settled_audit(&event).await;

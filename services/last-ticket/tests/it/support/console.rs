@@ -1,6 +1,7 @@
 //! Runs `last-ticket` as a user would: reads its startup message and log, and pastes its commands into a
 //! shell.
 
+use std::assert_matches;
 use std::process::Stdio;
 
 use serde_json::Value;
@@ -59,7 +60,7 @@ impl ShopConsole {
         let mut log = String::new();
         while !log.contains(text) {
             let bytes_read = timeout(DEADLINE, self.stderr.read_line(&mut log)).await;
-            assert!(matches!(bytes_read, Ok(Ok(1..))), "no {text} in {log}");
+            assert_matches!(bytes_read, Ok(Ok(1..)), "no {text} in {log}");
         }
         log
     }

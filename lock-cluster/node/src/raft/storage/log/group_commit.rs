@@ -79,7 +79,7 @@ impl Drop for GroupCommit {
 impl Shared {
     /// Begins one fsync for all waiting flushes, if there are any.
     fn begin_fsync(self: &Arc<Self>, fsync: &Fsync) {
-        let flushes = self.waiting().as_mut().map(take).unwrap_or_default();
+        let flushes = self.waiting().as_mut().map_or_default(take);
         if !flushes.is_empty() {
             let group = Group { shared: self.clone(), flushes, result: None };
             fsync(Box::new(move |result| group.finish(result)));

@@ -220,7 +220,7 @@ async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_lev
 
     // Each change is logged once, so consecutive lines about a peer differ.
     let changes = log.matching(observer, &json!({ "peer.id": old_leader }));
-    assert!(changes.windows(2).all(|pair| pair[0]["message"] != pair[1]["message"]), "{changes:?}");
+    assert!(changes.array_windows().all(|[a, b]| a["message"] != b["message"]), "{changes:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
