@@ -28,7 +28,7 @@ impl Encode<'_, Sqlite> for Timestamp {
 
 impl Decode<'_, Sqlite> for Timestamp {
     fn decode(value: SqliteValueRef<'_>) -> Result<Self, BoxDynError> {
-        Ok(Self(<OffsetDateTime as Decode<Sqlite>>::decode(value)?.to_utc()))
+        Ok(<OffsetDateTime as Decode<Sqlite>>::decode(value)?.try_into()?)
     }
 }
 
@@ -46,6 +46,6 @@ impl Encode<'_, Postgres> for Timestamp {
 
 impl Decode<'_, Postgres> for Timestamp {
     fn decode(value: PgValueRef<'_>) -> Result<Self, BoxDynError> {
-        Ok(Self(<OffsetDateTime as Decode<Postgres>>::decode(value)?.to_utc()))
+        Ok(<OffsetDateTime as Decode<Postgres>>::decode(value)?.try_into()?)
     }
 }

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use time::format_description::well_known::Rfc3339;
-use time::{SignedDuration, UtcDateTime};
+use time::{OffsetDateTime, SignedDuration, UtcDateTime};
 
 /// A point in time. Arithmetic saturates at the years -9999 and 9999.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -99,10 +99,19 @@ impl fmt::Debug for Timestamp {
 
 /// Parses RFC 3339, with any offset.
 impl FromStr for Timestamp {
-    type Err = time::error::Parse;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        UtcDateTime::parse(text, &Rfc3339).map(Self)
+    fn from_str(text: &str) -> Result<Self, String> {
+        // `UtcDateTime::parse` panics if the offset moves the time out of range.
+        OffsetDateTime::parse(text, &Rfc3339).map_err(|error| error.to_string())?.try_into()
+    }
+}
+
+impl TryFrom<OffsetDateTime> for Timestamp {
+    type Error = String;
+
+    fn try_from(time: OffsetDateTime) -> Result<Self, String> {
+        time.checked_to_utc().map(Self).ok_or_else(|| format!("the time {time} is out of range"))
     }
 }
 
