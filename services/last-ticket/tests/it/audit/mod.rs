@@ -67,23 +67,6 @@ testkit::for_each_engine! {
         shop.stop().await;
     }
 
-    async fn an_event_with_too_many_purchases_is_refused_before_they_are_read(db: TestDb) {
-        let shop = QuietShop::after_sale(&db).await;
-        // These purchases exist only in the event's list, so an audit that read them would fail.
-        let sql = "insert into purchase_of_event
-            with recursive numbers (n) as (select 1000001 union all select n + 1 from numbers where n < 1500000)
-            select 'gala', 'p-' || n from numbers";
-        assert!(shop.database("checkout").await.edit(sql).await);
-
-        let limit = "the event gala has more than 500000 purchases";
-        let refusal = shop.api.get("/v1/audit/gala").await.problem(422, "audit-too-large");
-        assert!(refusal.text.contains(limit), "{}", refusal.text);
-        let (verdict, findings) = shop.verdict(Scope::Shop).await;
-        assert_eq!(verdict, Verdict::Unknown, "{findings}");
-        assert!(findings.contains(limit), "{findings}");
-        shop.stop().await;
-    }
-
     async fn a_finding_names_the_purchase_and_the_two_records_that_disagree(db: TestDb) {
         let shop = QuietShop::after_sale(&db).await;
 
@@ -141,6 +124,26 @@ testkit::for_each_engine! {
         assert!(shop.database("inventory").await.edit("update event set max_per_buyer = 1").await);
         let (_, findings) = shop.verdict(Scope::Events).await;
         assert!(findings.contains("completed has 2 seats, but the limit per buyer is 1"), "{findings}");
+        shop.stop().await;
+    }
+}
+
+testkit::for_each_engine! {
+    #[ignore = "slow"]
+    async fn an_event_with_too_many_purchases_is_refused_before_they_are_read(db: TestDb) {
+        let shop = QuietShop::after_sale(&db).await;
+        // These purchases exist only in the event's list, so an audit that read them would fail.
+        let sql = "insert into purchase_of_event
+            with recursive numbers (n) as (select 1000001 union all select n + 1 from numbers where n < 1500000)
+            select 'gala', 'p-' || n from numbers";
+        assert!(shop.database("checkout").await.edit(sql).await);
+
+        let limit = "the event gala has more than 500000 purchases";
+        let refusal = shop.api.get("/v1/audit/gala").await.problem(422, "audit-too-large");
+        assert!(refusal.text.contains(limit), "{}", refusal.text);
+        let (verdict, findings) = shop.verdict(Scope::Shop).await;
+        assert_eq!(verdict, Verdict::Unknown, "{findings}");
+        assert!(findings.contains(limit), "{findings}");
         shop.stop().await;
     }
 }

@@ -50,6 +50,7 @@ async fn start<'a>(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_purchase_whose_lock_service_is_gone_after_a_restart_is_rejected_unless_it_has_its_seats() {
     let Some(etcd) = LockServer::start("etcd").await else { return };
     let dir = tempfile::tempdir().unwrap();

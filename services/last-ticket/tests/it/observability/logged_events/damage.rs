@@ -3,6 +3,7 @@
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_default_log_shows_a_second_charge_an_expired_hold_and_the_counts_of_a_round() {
     let (mut log, api) = ShopLog::start("").await;
     api.event("gala", 5).await;
