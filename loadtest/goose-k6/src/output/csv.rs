@@ -68,7 +68,7 @@ impl Csv {
             TimeFormat::UnixMicro => (time.unix_timestamp_nanos() / 1000).to_string(),
             TimeFormat::UnixNano => time.unix_timestamp_nanos().to_string(),
             TimeFormat::Rfc3339 => time.truncate_to_second().format(&Rfc3339).unwrap_or_default(),
-            TimeFormat::Rfc3339Nano => time.format(&Rfc3339).unwrap_or_default(),
+            TimeFormat::Rfc3339Nano => super::rfc3339_nano(*time),
         };
         let tag_cells = self.tag_cells(tags);
 

@@ -5,7 +5,6 @@ use std::io::Write as _;
 
 use serde::Serializer as _;
 use serde_json::{Value, json};
-use time::format_description::well_known::Rfc3339;
 
 use super::Batch;
 
@@ -20,7 +19,7 @@ pub(super) struct Json {
 impl Json {
     /// Appends the batch's lines to `buffer`. `describe` returns the declaration of a metric, given its id.
     pub(super) fn write(&mut self, batch: &Batch, describe: impl Fn(usize) -> Value, buffer: &mut Vec<u8>) {
-        let time = batch.time.format(&Rfc3339).unwrap_or_default();
+        let time = super::rfc3339_nano(batch.time);
 
         // A write to memory cannot fail, and the name of a metric needs no escapes.
         self.tags.clear();

@@ -10,6 +10,7 @@ mod json;
 mod spec;
 
 use serde_json::Value;
+use time::macros::format_description;
 use time::{OffsetDateTime, UtcOffset};
 
 pub(crate) use self::destination::Destination;
@@ -57,6 +58,15 @@ struct Batch<'a> {
     samples: &'a [(usize, &'a str, f64)],
     /// Sorted by name, without duplicates.
     tags: &'a [(&'a str, &'a str)],
+}
+
+/// Formats a time with all nine decimals, so that the lines of a file sort as text.
+fn rfc3339_nano(time: OffsetDateTime) -> String {
+    let format = format_description!(
+        "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:9]\
+         [offset_hour sign:mandatory]:[offset_minute]"
+    );
+    time.format(format).unwrap_or_default().replace("+00:00", "Z")
 }
 
 impl Outputs {
@@ -136,5 +146,21 @@ impl Outputs {
             result = result.and(closed);
         }
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use time::macros::datetime;
+
+    use super::*;
+
+    #[test]
+    fn a_time_has_nine_decimals_and_its_offset() {
+        assert_eq!(rfc3339_nano(datetime!(2026-03-01 2:03:04 UTC)), "2026-03-01T02:03:04.000000000Z");
+        assert_eq!(
+            rfc3339_nano(datetime!(2026-03-01 2:03:04.5 -3:30)),
+            "2026-03-01T02:03:04.500000000-03:30"
+        );
     }
 }
