@@ -1,7 +1,7 @@
 //! [`ReservedPort`]: a port that belongs to this process before its server starts.
 //!
 //! A port that was only found free may be taken by another program a moment later. A reservation listens at
-//! once, and [`bind`](crate::bind) passes that socket to the server.
+//! once, and `service-kit`'s `bind` passes that socket to the server.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,7 +20,7 @@ type Sockets = BTreeMap<SocketAddr, Option<std::net::TcpListener>>;
 /// A reservation, which should outlive all callers of its address.
 ///
 /// Once the server has stopped, another program may get the port. While the reservation exists,
-/// [`Outgoing`](crate::Outgoing) sends no request to that program.
+/// `service-kit`'s `Outgoing` sends no request to that program.
 #[derive(Debug)]
 pub struct ReservedPort(SocketAddr);
 

@@ -12,9 +12,11 @@ use axum::http::HeaderValue;
 use clap::builder::{FalseyValueParser, StringValueParser, TypedValueParser};
 use clap::{Arg, Command, parser::ValueSource};
 use kit_text::{Secret, input};
+use tokio_util::sync::CancellationToken;
 
 use crate::serving::bearer;
 use crate::serving::hosts::Hosts;
+use crate::starting::shutdown::{exit_in_time, watch_signals};
 
 /// Settings of every service with a database. A service sets its own defaults with `mut_arg`.
 #[derive(Debug, Clone, clap::Args)]
@@ -124,6 +126,28 @@ impl PresenterArgs {
     /// The token has characters that are not allowed in a header.
     pub fn authorization(&self) -> anyhow::Result<Option<HeaderValue>> {
         self.presenter_token.as_ref().map(bearer::authorization).transpose()
+    }
+}
+
+/// How a program stops.
+#[derive(Debug, Clone, clap::Args)]
+pub struct StopArgs {
+    /// Keep serving for this long after SIGTERM, so that callers can switch to other instances
+    #[arg(
+        long = "stop-delay-ms",
+        env = "STOP_DELAY_MS",
+        value_name = "MS",
+        default_value = "0",
+        global = true,
+        value_parser = OrDefault(ms(0..=60_000))
+    )]
+    pub stop_delay: Duration,
+}
+
+impl StopArgs {
+    /// Returns a token that Ctrl-C cancels at once, and SIGTERM after the delay. See [`exit_in_time`].
+    pub fn on_signal(&self) -> anyhow::Result<CancellationToken> {
+        watch_signals(self.stop_delay).inspect(exit_in_time)
     }
 }
 

@@ -16,8 +16,6 @@ use futures::future::BoxFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::args::{OrDefault, ms};
-
 /// The exit status after the second signal: 128 + SIGINT, as in a shell.
 const EXIT_INTERRUPTED: i32 = 130;
 
@@ -27,28 +25,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(9);
 const LAST_LINE_TIMEOUT: Duration = Duration::from_millis(200);
 
 static IS_ANNOUNCED: AtomicBool = AtomicBool::new(false);
-
-/// How a program stops.
-#[derive(Debug, Clone, clap::Args)]
-pub struct StopArgs {
-    /// Keep serving for this long after SIGTERM, so that callers can switch to other instances
-    #[arg(
-        long = "stop-delay-ms",
-        env = "STOP_DELAY_MS",
-        value_name = "MS",
-        default_value = "0",
-        global = true,
-        value_parser = OrDefault(ms(0..=60_000))
-    )]
-    pub stop_delay: Duration,
-}
-
-impl StopArgs {
-    /// Returns a token that Ctrl-C cancels at once, and SIGTERM after the delay. See [`exit_in_time`].
-    pub fn on_signal(&self) -> anyhow::Result<CancellationToken> {
-        watch_signals(self.stop_delay).inspect(exit_in_time)
-    }
-}
 
 /// Ends the process if it is still running 9 seconds after `shutdown` is cancelled, for example because a
 /// disk does not respond. That is as safe as a crash.
@@ -84,7 +60,7 @@ pub(crate) fn is_announced() -> bool {
 }
 
 /// Installs the signal handlers, and returns the token that the first signal cancels.
-fn watch_signals(stop_delay: Duration) -> anyhow::Result<CancellationToken> {
+pub(crate) fn watch_signals(stop_delay: Duration) -> anyhow::Result<CancellationToken> {
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot install the Ctrl-C handler")?;
     let mut terminate = signal(SignalKind::terminate()).context("cannot install the SIGTERM handler")?;
     let hangup = hangup().context("cannot install the SIGHUP handler")?;

@@ -14,7 +14,7 @@ use crate::lang::{Lang, tr};
 use crate::plan::exercise_command;
 use crate::program::{Program, RunError};
 
-/// An installed Python, Node.js or Rust that cannot run the starters.
+/// An installed Python, Node.js or Rust that is older than the starters require.
 #[derive(Debug)]
 pub struct OldRuntime {
     runtime: &'static Runtime,

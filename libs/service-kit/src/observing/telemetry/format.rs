@@ -33,7 +33,7 @@ const HARMLESS_ROLLBACK: &str = "there is no transaction in progress";
 pub(super) struct LineFormat {
     pub(super) is_json: bool,
     pub(super) limiter: Arc<RateLimiter>,
-    /// See [`LogRules::detached`](super::LogRules::detached).
+    /// See [`LogRules::detached`](service_core::log_rules::LogRules::detached).
     pub(super) detached: &'static [&'static str],
 }
 
