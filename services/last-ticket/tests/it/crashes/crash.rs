@@ -28,6 +28,8 @@ fn sales_before_kill() -> u64 {
 
 /// What a buyer can get during an election. On a busy machine, the burst itself can provoke one.
 const DURING_ELECTION: [&str; 2] = [LOCK_UNAVAILABLE, "503 outcome-unknown"];
+/// What the buyer of a saved purchase gets if an election outlasts the request, and then for a retry.
+const DURING_LONG_ELECTION: [&str; 2] = ["202", "409 purchase-in-progress"];
 /// Sales that fit on the small disk.
 const FIRST_SALES: usize = 3;
 /// The shop's default time for which it holds a purchase's seats.
@@ -63,7 +65,11 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     let (interrupted, responded): (Vec<_>, Vec<_>) =
         first_attempts.iter().cloned().partition(|record| record.response.is_silent());
     assert!(!interrupted.is_empty(), "the kill interrupts a request");
-    assert_retries_are_excused(&responded, &DURING_ELECTION, &stall_watch);
+    let mut provoked = DURING_ELECTION.to_vec();
+    if outcomes(&responded).contains_key(LOCK_UNAVAILABLE) {
+        provoked.extend(DURING_LONG_ELECTION);
+    }
+    assert_retries_are_excused(&responded, &provoked, &stall_watch);
 
     let restarted_at = Instant::now();
     let mut program = program::start(dir.path(), &ports).await;

@@ -24,9 +24,10 @@ fn faults_max() -> usize {
     if testkit::is_thorough() { usize::MAX } else { 15 }
 }
 
-/// The number of shops that run concurrently. Most cases spend their time waiting for a lease to expire.
+/// The number of shops that run concurrently. Most cases spend their time waiting for a lease to expire. But
+/// the shops share one runtime, so too many make each other's one-second leases expire on a slow machine.
 fn shops() -> usize {
-    if testkit::is_thorough() { 10 } else { 5 }
+    if testkit::is_thorough() { 10 } else { 2 }
 }
 
 #[derive(Debug, Clone, Copy)]
