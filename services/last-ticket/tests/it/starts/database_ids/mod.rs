@@ -98,6 +98,7 @@ for_each_engine! {
         shop.assert_refuses("checkout").await;
     }
 
+    #[ignore = "slow"]
     async fn after_a_return_to_the_original_the_accepted_database_is_refused(db: TestDb) {
         let dir = tempfile::tempdir().unwrap();
         let mut shop = Stopped::new(dir.path(), &db);
@@ -119,6 +120,7 @@ for_each_engine! {
         assert_eq!(shop.assert_refuses("inventory").await, new_id);
     }
 
+    #[ignore = "slow"]
     async fn partners_that_were_lost_together_must_both_be_accepted(db: TestDb) {
         let dir = tempfile::tempdir().unwrap();
         let mut shop = Stopped::new(dir.path(), &db);

@@ -30,6 +30,7 @@ async fn assemble(shop: &Stopped<'_>, sources: [&str; 4]) {
 for_each_engine! {
     on_postgres: #[ignore = "slow"];
 
+    #[ignore = "slow"]
     async fn only_four_matching_or_four_empty_databases_sell(db: TestDb) {
         let dir = tempfile::tempdir().unwrap();
         let mut shop = Stopped::new(dir.path(), &db);

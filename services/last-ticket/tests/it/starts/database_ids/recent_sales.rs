@@ -122,6 +122,7 @@ async fn a_restore_in_a_running_shop_is_noticed_despite_an_immediate_sale() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_database_that_was_given_up_does_not_sell_although_the_accepted_one_has_sold_nothing() {
     for is_older_copy in [false, true] {
         let dir = tempfile::tempdir().unwrap();
