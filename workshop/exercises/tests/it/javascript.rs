@@ -92,16 +92,6 @@ fn the_calls_that_no_solution_uses_work_too() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn the_helper_loads_if_the_clock_is_read_only_as_in_node_18() {
-    let Some(folder) = Folder::with_node("en") else { return };
-    let freeze = "const now = { value: performance.now, writable: false };
-        Object.defineProperty(Object.getPrototypeOf(performance), 'now', now);";
-    folder.write("node-18.cjs", freeze);
-    folder.run("1 -- node --require ./node-18.cjs 01-race.mjs").shows(NOT_SOLVED, "2 tickets for 1 seat");
-}
-
-#[test]
 fn without_node_the_judge_says_what_to_install() {
     let folder = Folder::new();
     for (lang, advice) in [("en", "Install Node.js 26+"), ("es", "Instala Node.js 26+")] {
