@@ -133,9 +133,9 @@ impl Harness {
             round = self.shop.get("reading a round", &format!("/v1/rounds/{id}")).await?;
         }
 
-        serde_json::from_value(round["result"].take()).with_context(|| {
-            format!("the round with the strategy {strategy} has no result: {}", round["detail"])
-        })
+        let report: Option<RoundReport> = serde_json::from_value(round["result"].take())?;
+        let detail = round["detail"].as_str().unwrap_or_default();
+        report.with_context(|| format!("the round with the strategy {strategy} has no result: {detail}"))
     }
 
     /// Creates the event of a [`sale`]. Its id makes the box office judge the sale, and its name has the
