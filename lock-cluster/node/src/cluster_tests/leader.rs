@@ -59,30 +59,17 @@ impl Cluster {
         self.acquire(session_id, id, name, WaitMs::ZERO).await.unwrap()
     }
 
-    /// Runs a membership change on the leader. Commits an entry first, because a new leader rejects
-    /// membership changes until it has done so.
-    async fn change_members(
-        &self,
-        change: impl AsyncFn(&LockService) -> Result<(), Problem>,
-    ) -> Result<(), Problem> {
-        self.retry_at_leader(async |leader| {
-            leader.propose(Batching::AtOnce, Command::Expire).await?;
-            change(leader).await
-        })
-        .await
-    }
-
     /// Adds the member at `index` as a learner.
     pub(super) async fn add(&self, index: usize) -> Result<(), Problem> {
-        self.change_members(async |leader| leader.add_learner(self.members[index].clone()).await).await
+        self.retry_at_leader(async |leader| leader.add_learner(self.members[index].clone()).await).await
     }
 
     pub(super) async fn promote(&self, index: usize) -> Result<(), Problem> {
-        self.change_members(async |leader| leader.promote(self.members[index].id).await).await
+        self.retry_at_leader(async |leader| leader.promote(self.members[index].id).await).await
     }
 
     pub(super) async fn remove(&self, index: usize) -> Result<(), Problem> {
-        self.change_members(async |leader| leader.remove_member(self.members[index].id).await).await
+        self.retry_at_leader(async |leader| leader.remove_member(self.members[index].id).await).await
     }
 
     /// Returns the leader's index, and disables the running members' election timers until

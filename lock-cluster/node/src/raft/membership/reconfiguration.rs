@@ -163,6 +163,10 @@ impl<R: ServiceRt> Consensus<R> {
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                 ChangeMembershipError::InProgress(_),
             ))) => Err(self.view().pending_error()),
+            // Nothing was written, and the change is not at fault. So the client must retry.
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::UncommittedLeaderLog(_),
+            ))) => Err(Problem::new(Reason::NoLeader, "the new leader has not committed an entry yet")),
             Err(RaftError::APIError(error)) => Err(membership_refused(error.to_string())),
             Err(RaftError::Fatal(_)) => Err(Reason::ShuttingDown.into()),
         }
