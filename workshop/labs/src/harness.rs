@@ -133,7 +133,8 @@ impl Harness {
             round = self.shop.get("reading a round", &format!("/v1/rounds/{id}")).await?;
         }
 
-        let report: Option<RoundReport> = serde_json::from_value(round["result"].take())?;
+        let report: Option<RoundReport> =
+            serde_json::from_value(round["result"].take()).context("reading a round's report")?;
         let detail = round["detail"].as_str().unwrap_or_default();
         report.with_context(|| format!("the round with the strategy {strategy} has no result: {detail}"))
     }
