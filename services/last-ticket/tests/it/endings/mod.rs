@@ -73,6 +73,9 @@ impl Purchase {
             // Let the box office wait: it polls less often than the test would, which matters with many
             // concurrent purchases.
             api.get(&format!("/v1/audit/{name}?wait=30s")).await;
+            // The audit counts a purchase as completed until its cancellation has saved the first step.
+            let has_ended = async || api.purchase_of(name).await.filter(|view| view["status"] != "pending");
+            eventually(DEADLINE, name, has_ended).await;
             (reply, api.settled_audit_within(&event, COMPLETION_TIMEOUT).await)
         };
         let (reply, audit) = tokio::time::timeout(COMPLETION_TIMEOUT, completion)
