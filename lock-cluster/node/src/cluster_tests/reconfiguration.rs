@@ -53,19 +53,17 @@ async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_right_after_an_election_is_not_refused_but_can_be_retried() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start(2).await;
     cluster.wait_for_catch_up().await;
-    // With slow disks, a new leader takes a while to commit its first entry.
-    for (_, node) in cluster.running() {
-        node.faults().switches().arm("raft.append", always("delay=150ms")).unwrap();
-    }
+    // When this member becomes the leader, the other one acknowledges it long before its first commit.
+    cluster.node(1).faults().switches().arm("raft.append", always("delay=300ms")).unwrap();
 
-    let voters: BTreeSet<u64> = (0..3).map(member_id).collect();
+    let voters: BTreeSet<u64> = (0..2).map(member_id).collect();
     eventually(DEADLINE, "a change that arrives before a new leader's first commit", async || {
         for (index, node) in cluster.running() {
             let Err(problem) = node.service().change_members(voters.clone()).await else {
                 // This leader is established, so provoke another election.
-                let successor = member_id((index + 1) % 3);
+                let successor = member_id(1 - index);
                 node.consensus.raft().trigger().transfer_leader(successor).await.unwrap();
                 continue;
             };
